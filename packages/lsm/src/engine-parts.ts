@@ -4,7 +4,7 @@
  */
 import { Background } from './background.ts';
 import { BlockCache } from './cache/block-cache.ts';
-import { TableCache } from './cache/table-cache.ts';
+import { type OpenTables, openTablesOf, TableCache } from './cache/table-cache.ts';
 import { cleanUp, takeBack } from './recovery/clean-up.ts';
 import type { EngineLog } from './engine-log.ts';
 import { Rewrites } from './compaction/picking/rewrites.ts';
@@ -42,6 +42,12 @@ import { SmallWrites } from './writes/small-writes.ts';
 import { WritePath } from './writes/write-path.ts';
 import { WriteStall } from './writes/write-stall.ts';
 
+/** Caches that several engines share. */
+export interface SharedCaches {
+  readonly blocks: BlockCache;
+  readonly openTables: OpenTables;
+}
+
 /** The external services that an engine needs. The engine does not close any that the caller provides. */
 export interface EngineDependencies {
   readonly fileSystem: FileSystem;
@@ -50,8 +56,8 @@ export interface EngineDependencies {
   readonly tasks: TaskRunner;
   /** Receives messages for the operator, such as a possibly incomplete log or failed background work. */
   readonly log?: EngineLog | undefined;
-  /** A cache that several engines share, in place of one with `blockCacheSizeBytes`. */
-  readonly blockCache?: BlockCache | undefined;
+  /** They take the place of the engine's own, and of the options that size those. */
+  readonly caches?: SharedCaches | undefined;
   /** The memory of the machine or container, of which `memoryBytes` takes a share by default. */
   readonly memoryLimitBytes?: number | undefined;
 }
@@ -136,14 +142,17 @@ function asLsmError(error: unknown, directory: string): unknown {
 async function openLocked(locked: Locked): Promise<EngineParts> {
   const { directory, options, dependencies } = locked;
   const { fileSystem } = dependencies;
-  const blocks = dependencies.blockCache ?? new BlockCache(options.blockCacheSizeBytes);
+  const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
+  const { blocks, openTables } = dependencies.caches ?? {
+    blocks: new BlockCache(options.blockCacheSizeBytes),
+    openTables: openTablesOf(openTablesMax, options.openTablesSizeBytes),
+  };
   const counters = createReadCounters();
   const rewrites = new Rewrites();
   const onCorruptFilter = (number: number) => rewrites.add(number);
   const loader = new PageLoader({ fileSystem, directory, counters, timers: dependencies.timers });
   const cache = { fileSystem, directory, counters, loader, blockCache: blocks, onCorruptFilter };
-  const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
-  const tables = new TableCache(cache, openTablesMax, options.openTablesSizeBytes);
+  const tables = new TableCache(cache, openTables);
   const open: OpenTableOf = (table) => tables.get(table);
   const health = new Health(options.readOnly);
   const events = new EventHub(dependencies.timers);

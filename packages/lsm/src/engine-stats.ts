@@ -81,7 +81,7 @@ export function engineStats(parts: EngineParts, openCursors: number): EngineStat
     log: parts.logs.statistics,
     background: { ...background.counters },
     reads: { ...parts.counters },
-    blockCacheBytes: parts.blocks.sizeBytes,
+    blockCacheBytes: parts.blocks.weight,
     space: { isLow: space.isLow, freeBytes: space.freeBytes, reserveBytes: space.reserveBytes },
     rowCacheBytes: parts.rows?.sizeBytes ?? 0,
     damagedTables: [...background.damaged.tables.keys(), ...background.damaged.blobs.keys()],

@@ -133,7 +133,7 @@ export class Engine implements AsyncDisposable {
       random: dependencies.random ?? new NodeRandom(),
       tasks: dependencies.tasks ?? (ownTasks as WorkerRunner),
       log: dependencies.log,
-      blockCache: dependencies.blockCache,
+      caches: dependencies.caches,
     };
     try {
       const parts = await openParts(lastingPath(path, all.fileSystem), resolved, all, featuresOf(options));

@@ -6,6 +6,8 @@ export {
   withFeatures,
 } from './version/features.ts';
 export { BlockCache } from './cache/block-cache.ts';
+export { openTablesOf } from './cache/table-cache.ts';
+export type { SharedCaches } from './engine-parts.ts';
 export { addLanes, expectBytes } from './writes/write-batch.ts';
 export { ingestBehind, tableSizeBytesOf } from './transfer/ingest-behind.ts';
 export { ColdRead, NOT_LOADED } from './reads/cold-read.ts';

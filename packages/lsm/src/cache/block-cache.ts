@@ -39,7 +39,7 @@ export class BlockCache {
     this.#missed = new Int32Array(missesFor(capacityBytes));
   }
 
-  get capacityBytes(): number {
+  get capacity(): number {
     return this.clock.capacity;
   }
 
@@ -51,7 +51,7 @@ export class BlockCache {
   }
 
   /** Bytes of the cached blocks, overhead included. */
-  get sizeBytes(): number {
+  get weight(): number {
     return this.clock.weight;
   }
 

@@ -40,27 +40,36 @@ class OpenTable extends CacheNode {
   readonly number: number;
   reader: TableReader | BlobReader | undefined;
   listed = false;
+  readonly onEvicted: (table: OpenTable) => void;
 
-  constructor(number: number) {
+  constructor(number: number, onEvicted: (table: OpenTable) => void) {
     super(0);
+    this.onEvicted = onEvicted;
     this.number = number;
   }
+}
+
+/** The open files of one engine, or of several that share the limits. */
+export type OpenTables = ClockCache<OpenTable>;
+
+/** `bytesMax` limits the memory for indexes and filters. */
+export function openTablesOf(countMax: number, bytesMax: number = Infinity): OpenTables {
+  return new ClockCache<OpenTable>(bytesMax, (table) => table.onEvicted(table), countMax);
 }
 
 export class TableCache {
   readonly #dependencies: TableCacheDependencies;
   readonly #tables = new Map<number, OpenTable>();
-  readonly #open: ClockCache<OpenTable>;
+  readonly #open: OpenTables;
 
-  /** `bytesMax` limits the memory for indexes and filters. */
-  constructor(dependencies: TableCacheDependencies, openTablesMax: number, bytesMax: number = Infinity) {
+  constructor(dependencies: TableCacheDependencies, open: OpenTables) {
     this.#dependencies = dependencies;
-    this.#open = new ClockCache<OpenTable>(bytesMax, (table) => this.#evicted(table), openTablesMax);
+    this.#open = open;
   }
 
   /** Number of open descriptors. */
   get openCount(): number {
-    return this.#open.count;
+    return this.#tables.size;
   }
 
   /** The reader of a table, opened if need be. Throws LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT, LSM_IO. */
@@ -79,7 +88,7 @@ export class TableCache {
       return known.reader as BlobReader;
     }
     const reader = new BlobReader(file, this.#immutableFile(file), this.#dependencies.blockCache);
-    this.#opened(Object.assign(new OpenTable(file.number), { reader, weight: reader.memoryBytes }));
+    this.#opened(Object.assign(new OpenTable(file.number, this.#evicted), { reader, weight: reader.memoryBytes }));
     return reader;
   }
 
@@ -119,7 +128,7 @@ export class TableCache {
   #openTable(identity: TableIdentity): TableReader {
     const { number, globalSequence = 0 } = identity;
     const { blockCache, onCorruptFilter } = this.#dependencies;
-    const table = new OpenTable(number);
+    const table = new OpenTable(number, this.#evicted);
     try {
       const reader = TableReader.openSync({
         ...this.#fileOf(identity),
@@ -148,10 +157,10 @@ export class TableCache {
     this.#open.add(table);
   }
 
-  #evicted(table: OpenTable): void {
+  readonly #evicted = (table: OpenTable): void => {
     table.listed = false;
     this.#drop(table);
-  }
+  };
 
   #drop(table: OpenTable): void {
     if (this.#tables.get(table.number) === table) this.#tables.delete(table.number);

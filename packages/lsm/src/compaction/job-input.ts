@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { decodeReference } from '../blob/blob-format.ts';
-import { TableCache } from '../cache/table-cache.ts';
+import { openTablesOf, TableCache } from '../cache/table-cache.ts';
 import { LsmError } from '../errors.ts';
 import { tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
@@ -67,7 +67,10 @@ function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
   const counters = createReadCounters();
   const readers: TableReader[] = [];
   const openMax = openTableShares(fileSystem).compaction;
-  const blobs = new TableCache({ fileSystem, directory: job.directory, counters }, openMax / 2, BLOB_INDEX_BYTES);
+  const blobs = new TableCache(
+    { fileSystem, directory: job.directory, counters },
+    openTablesOf(openMax / 2, BLOB_INDEX_BYTES),
+  );
   const close = () => {
     blobs.close();
     for (const reader of readers) reader.close();

@@ -11,7 +11,7 @@ import {
   summaryOffsetOf,
 } from '../blob/blob-format.ts';
 import type { Directory } from '../blob/blob-file.ts';
-import { TableCache } from '../cache/table-cache.ts';
+import { openTablesOf, TableCache } from '../cache/table-cache.ts';
 import { LsmError } from '../errors.ts';
 import { blobFileName, fileNumbers } from '../file-system/file-names.ts';
 import { isLostForGood, typed, unlessLost, withFile } from '../file-system/io-error.ts';
@@ -29,7 +29,7 @@ export class SalvagedBlobs {
     const others = fileNumbers(names, 'blob').filter((number) => !known.has(number));
     this.#files = [...listed, ...others.flatMap((number) => unlessLost(() => describe(directory, number)) ?? [])];
     const openMax = openTableShares(directory.fileSystem).compaction;
-    this.#cache = new TableCache({ ...directory, counters: createReadCounters() }, openMax, INDEX_BYTES);
+    this.#cache = new TableCache({ ...directory, counters: createReadCounters() }, openTablesOf(openMax, INDEX_BYTES));
   }
 
   /** Throws LSM_CORRUPTION, LSM_IO. */

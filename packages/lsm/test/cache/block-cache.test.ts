@@ -22,7 +22,7 @@ describe('the block cache', () => {
     for (let i = 0; i < 20; i++) {
       second.put(i * 1000, blockOf(700));
       expect(first.get(0), 'used at each step').toBe(block);
-      expect(cache.sizeBytes).toBeLessThanOrEqual(4000);
+      expect(cache.weight).toBeLessThanOrEqual(4000);
     }
     expect(second.get(0)).toBeUndefined();
     expect(second.get(19_000)).toBeDefined();
@@ -56,7 +56,7 @@ describe('the block cache', () => {
     table.put(500, blockOf(100));
     table.clear();
     expect(table.get(0)).toBeUndefined();
-    expect(cache.sizeBytes).toBe(0);
+    expect(cache.weight).toBe(0);
   });
 
   test('keeps no block that is larger than itself, and none at all at capacity 0', () => {

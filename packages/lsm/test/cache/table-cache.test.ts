@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { TableCache } from '../../src/cache/table-cache.ts';
+import { openTablesOf, TableCache } from '../../src/cache/table-cache.ts';
 import { tableFileName } from '../../src/file-system/file-names.ts';
 import { createReadCounters } from '../../src/sstable/read-counters.ts';
 import { entry, lookupOf, memoryDisk, readForward, SALT, writeTable } from '../sstable/table-fixtures.ts';
@@ -14,7 +14,7 @@ function tables(count: number, openTablesMax: number, bytesMax?: number) {
     return { number: i + 1, sizeBytes, salt: SALT };
   });
   const dependencies = { fileSystem: disk, directory: '/db', counters: createReadCounters() };
-  const cache = new TableCache(dependencies, openTablesMax, bytesMax);
+  const cache = new TableCache(dependencies, openTablesOf(openTablesMax, bytesMax));
   return { disk, list, cache };
 }
 

@@ -36,7 +36,6 @@ const TABLE_BYTES = 8 * 1024 * 1024;
 const SMALLEST_BYTES = 64 * 1024;
 /** The size of the slot number with which every engine key begins. */
 const SLOT_BYTES = 2;
-const DATABASE_TABLES_MAX = 2048;
 /**
  * Data that is unreadable for this long counts as corrupt. A shorter failure may be only a loose cable or a reset of
  * the disk controller.
@@ -108,6 +107,7 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
   const small = sizesForSmallDisk(diskBytes, memtableSizeBytes);
   const sizes = { memtableSizeBytes, sealedMemtablesMax, tableSizeBytes: TABLE_BYTES };
   const hasOwnLevel0 = (config.engine.level0CompactionTables ?? config.engine.level0TablesMax) !== undefined;
+  running.cacheBudget ??= new CacheBudget(config, openTablesMax);
   running.engine = await openNodeEngine(
     { fileSystem: runtime.fileSystem, path: config.dataDirectory },
     {
@@ -146,15 +146,13 @@ function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOpti
   return { memtableSizeBytes, tableSizeBytes: share(16), level1SizeBytes: share(3) };
 }
 
-/** Opens the engine of a consistent database. It shares the node's worker thread. */
+/** Opens the engine of a consistent database. It shares the node's worker thread and caches. */
 export async function openDatabaseEngine(node: NodeContext, path: string, options: EngineOptions): Promise<Engine> {
-  const openTablesMax = Math.min(DATABASE_TABLES_MAX, Math.ceil((node.runtime.openFilesMax ?? Infinity) / 64));
   const all = {
     level0CompactionTables: LEVEL_0_TABLES,
     blobHeadBytes: LEAF_HEAD_BYTES,
     ...options,
     ...node.config.engine,
-    openTablesMax,
   };
   const engine = await Engine.open(path, { ...all, mergeOperatorName: SPLICE_OPERATOR }, engineDependencies(node));
   diskSharesOf(node).add(engine);
@@ -193,7 +191,7 @@ function engineDependencies(node: NodeContext): EngineDependencies {
   return {
     fileSystem,
     tasks: diskSharesOf(node).tasks,
-    blockCache: (running.cacheBudget ??= new CacheBudget(node.config)).cache,
+    caches: running.cacheBudget?.caches,
     random,
     timers: {
       monotonicMs: () => clock.monotonicMs(),

@@ -1,42 +1,67 @@
 /**
- * Sizes the block cache that all engines of a node share. The cache always has its share of the memory budget. Beyond
- * that, it grows while the process has memory to spare, and shrinks when requests need the memory.
+ * Sizes the caches that all engines of a node share: one of blocks and values, and one of open tables with their indexes
+ * and filters. Each always has its share of the memory budget. Beyond that, they grow while the process has memory to
+ * spare, and shrink when requests need the memory.
  */
-import { BlockCache } from '@kvd/lsm/internal';
+import { BlockCache, openTablesOf, type SharedCaches } from '@kvd/lsm/internal';
 import type { NodeConfig } from '../settings/config.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
 
-/** The cache grows until the process takes this share of its budget. Full garbage collections begin a little above. */
+/** The caches grow until the process takes this share of its budget. Full garbage collections begin a little above. */
 const RESIDENT_SHARE = 0.83;
 
+interface Elastic {
+  readonly cache: { readonly capacity: number; readonly weight: number; resize(bytes: number): void };
+  readonly bytesMin: number;
+  readonly bytesMax: number;
+}
+
 export class CacheBudget {
-  readonly cache: BlockCache;
-  readonly #bytesMin: number;
-  readonly #bytesMax: number;
+  readonly caches: SharedCaches;
+  /** In the order in which they shrink. Without its filter, a table would be opened for every read. */
+  readonly #elastic: readonly Elastic[];
   readonly #residentBytesMax: number;
 
-  /** A configured `blockCacheSizeBytes` is the cache's fixed size. */
-  constructor({ maxMemoryBytes, engine }: Pick<Required<NodeConfig>, 'maxMemoryBytes' | 'engine'>) {
+  /** A size in the engine's options is fixed. */
+  constructor(
+    { maxMemoryBytes, engine }: Pick<Required<NodeConfig>, 'maxMemoryBytes' | 'engine'>,
+    openTablesMax: number,
+  ) {
     const shares = memoryShares(maxMemoryBytes);
-    this.#bytesMin = engine.blockCacheSizeBytes ?? shares.engine.blockCacheSizeBytes;
-    this.#bytesMax = engine.blockCacheSizeBytes ?? shares.cacheBytesMax;
+    const { blockCacheSizeBytes, openTablesSizeBytes } = { ...shares.engine, ...engine };
+    const [blocks, openTables] = [
+      new BlockCache(blockCacheSizeBytes),
+      openTablesOf(openTablesMax, openTablesSizeBytes),
+    ];
+    this.caches = { blocks, openTables };
+    this.#elastic = [
+      { cache: blocks, bytesMin: blockCacheSizeBytes, bytesMax: engine.blockCacheSizeBytes ?? shares.cacheBytesMax },
+      {
+        cache: openTables,
+        bytesMin: openTablesSizeBytes,
+        bytesMax: engine.openTablesSizeBytes ?? shares.cacheBytesMax,
+      },
+    ];
     this.#residentBytesMax = RESIDENT_SHARE * maxMemoryBytes;
-    this.cache = new BlockCache(this.#bytesMin);
   }
 
-  /** Call it with the size of the process. The cache may then add half of the spare memory to what it holds. */
+  /** Call it with the size of the process. Each cache may then add half of the spare memory to what it holds. */
   grow(residentBytes: number): void {
-    const { cache } = this;
-    const bytes = Math.min(this.#bytesMax, cache.sizeBytes + (this.#residentBytesMax - residentBytes) / 2);
-    if (bytes > cache.capacityBytes) cache.resize(Math.floor(bytes));
+    for (const { cache, bytesMax } of this.#elastic) {
+      const bytes = Math.min(bytesMax, cache.weight + (this.#residentBytesMax - residentBytes) / 2);
+      if (bytes > cache.capacity) cache.resize(Math.floor(bytes));
+    }
   }
 
   /** Call it with a size of the process that includes no garbage, or that must fall at once. Returns the bytes evicted. */
   shrink(residentBytes: number): number {
-    const { cache } = this;
-    const before = cache.sizeBytes;
-    const bytes = Math.max(this.#bytesMin, before + this.#residentBytesMax - residentBytes);
-    if (bytes < cache.capacityBytes) cache.resize(Math.floor(bytes));
-    return before - cache.sizeBytes;
+    let evictedBytes = 0;
+    for (const { cache, bytesMin } of this.#elastic) {
+      const before = cache.weight;
+      const bytes = Math.max(bytesMin, before + evictedBytes + this.#residentBytesMax - residentBytes);
+      if (bytes < cache.capacity) cache.resize(Math.floor(bytes));
+      evictedBytes += before - cache.weight;
+    }
+    return evictedBytes;
   }
 }

@@ -26,7 +26,7 @@ const SEALED_MEMTABLES = 2;
 const MEMTABLE_BYTES_MAX = 64 * MEBIBYTE;
 /** The least size of the block cache of all databases. A row cache of a third of it comes on top. */
 const BLOCK_CACHE = 6;
-/** The size to which the block cache grows if requests leave the memory (resources/cache-budget.ts). */
+/** The size to which the block cache, or the open tables, grow if requests leave the memory (resources/cache-budget.ts). */
 const BLOCK_CACHE_MAX = 64;
 /** The share for replies that clients have not read. Above it, the clients that hold most are held back. */
 const REPLIES = 16;
@@ -50,10 +50,10 @@ const AWAITING = 8;
 const CHANGE_BYTES = 5 * 1024;
 /** More changes in one write would block other clients for too long. */
 export const CHANGES_MAX = 65_536;
-/** The share for indexes and filters of open tables. */
+/** The least share for indexes and filters of the open tables of all databases. */
 const OPEN_TABLES = 6;
-/** The memory of an open table with large values, including its descriptor. */
-const OPEN_TABLE_BYTES_LEAST = 32 * 1024;
+/** The memory of a small open table or of a blob file, including its descriptor. */
+const OPEN_TABLE_BYTES_LEAST = 8 * 1024;
 /** The engine takes no larger number. */
 const OPEN_TABLES_MAX = 1_000_000;
 /**
@@ -138,7 +138,6 @@ export function consistentShares(maxMemoryBytes: number, count: number): Consist
     engine: {
       memtableSizeBytes: Math.max(MEBIBYTE, Math.min(MEMTABLE_BYTES_MAX, memtableBytes)),
       sealedMemtablesMax: 3,
-      openTablesSizeBytes: share(3),
     },
   };
 }

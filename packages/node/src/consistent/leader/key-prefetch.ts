@@ -9,6 +9,7 @@ import { HEADER_ADDRESS, keyAddress, pageAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import type { RecordCache } from '../pages/record-cache.ts';
 import { type Header, isPagedString, type KeyRecord } from '../pages/records.ts';
+import type { Transaction } from '../protocol.ts';
 
 const KEYS_MAX = 1024;
 
@@ -48,4 +49,8 @@ export function prefetchKeys(
     read,
     done: () => (parts.length === 0 ? done() : engine.prefetch(parts, done)),
   });
+}
+
+export function* commandsOf(transactions: Iterable<Pick<Transaction, 'commands'>>): Generator<Command> {
+  for (const { commands } of transactions) yield* commands;
 }

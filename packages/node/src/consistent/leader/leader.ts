@@ -38,6 +38,7 @@ import {
   type Requests,
   type Result,
   transferMs,
+  type TransactionsRequest,
 } from '../protocol.ts';
 import { AcrossShards } from '../transactions/across-shards.ts';
 import { Locked } from '../transactions/locks.ts';
@@ -45,7 +46,7 @@ import { type Batch, newBatch } from './batch.ts';
 import { BlockedClients } from './blocked-clients.ts';
 import { LeaderMemory } from './leader-memory.ts';
 import type { AheadLog } from './long-transaction.ts';
-import { prefetchKeys } from './key-prefetch.ts';
+import { commandsOf, prefetchKeys } from './key-prefetch.ts';
 import { type Pipeline, Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
 import { TransactionRunner } from './transaction-runner.ts';
@@ -59,6 +60,11 @@ const LARGE_BATCH_BYTES = 512 * 1024;
 const UNCOMMITTED_MAX = { batch: 32, ahead: 24 };
 /** If expiry lags by more than this, it is not keeping up with the writes. */
 const EXPIRY_LAG_MS = 5000;
+/**
+ * After a request has waited for the disk, this many load their keys before they run. That is cheaper than a run that is
+ * given up, and needless while all keys are cached.
+ */
+const LOADS_FIRST = 256;
 
 /** The Raft group, as the leader uses it. */
 export interface Consensus extends Partition {
@@ -115,6 +121,8 @@ export class Leader {
   #committedVersion = 0;
   #isLoggingAhead = false;
   #isLargePlanned = false;
+  /** How many of the next requests load their keys before they run. */
+  #loadsFirst = 0;
   /**
    * True if a step of a large request could not run because the log was full. That step runs first next time, because
    * small requests could otherwise starve it.
@@ -550,7 +558,19 @@ export class Leader {
   #enqueue(task: Task, request: Request): void {
     const reply = request.kind === 'piece' && request.isWanted && this.runner.longReplies.open.peek(request.name);
     if (reply) reply.diskWait.whenLoaded(this.#resume.bind(this, { task, request }));
+    else if (this.#loadsFirst > 0 && (request.kind === 'read' || request.kind === 'write'))
+      this.#loadFirst(task, request);
     else this.#push({ task, request });
+  }
+
+  #loadFirst(task: Task, request: TransactionsRequest): void {
+    let hasWaited = false;
+    this.#loadsFirst--;
+    this.prefetch(commandsOf(request.transactions), () => {
+      if (hasWaited) this.#resume({ task, request });
+      else this.#push({ task, request });
+    });
+    hasWaited = true;
   }
 
   #push(queued: Queued): void {
@@ -561,6 +581,7 @@ export class Leader {
 
   /** Queues a request that has waited for the disk. */
   #resume(queued: Queued): void {
+    this.#loadsFirst = LOADS_FIRST;
     this.#push(queued);
     this.#context.soon();
   }

@@ -18,6 +18,7 @@ import { Locked } from '../transactions/locks.ts';
 import { refusal } from '../transactions/shard.ts';
 import type { Batch } from './batch.ts';
 import type { BlockedClients } from './blocked-clients.ts';
+import { commandsOf } from './key-prefetch.ts';
 import type { LeaderMemory } from './leader-memory.ts';
 import { LongReply } from './long-replies.ts';
 import { type AheadLog, forTask, runLongTransaction } from './long-transaction.ts';
@@ -164,12 +165,7 @@ export class Pipelines {
     if (results === undefined) task.state = 'queued';
     else this.#pause(pipeline);
     const rest = Iterator.from(request.transactions).drop(results?.length ?? 0);
-    diskWait.prefetchFirst((done) =>
-      prefetch(
-        rest.flatMap(({ commands }) => commands),
-        done,
-      ),
-    );
+    diskWait.prefetchFirst((done) => prefetch(commandsOf(rest), done));
     diskWait.whenLoaded(() => loaded(pipeline));
   }
 

@@ -10,13 +10,13 @@
  */
 import type { Engine } from '@kvd/lsm';
 import { NOT_LOADED, type ReadMode, TRY } from '@kvd/lsm/internal';
-import { SizedCache } from '../../runtime/sized-cache.ts';
 import { FAMILY_AT } from './addresses.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
+import { CleanRecords } from './clean-records.ts';
 import { type Change, type Effects, type EffectsPart, encodeEffects, pacedBy, type RawChange } from './page-effects.ts';
 import { isLargeLeaf } from './page.ts';
 import { decodePagedRecord, outlineOfLeaf } from './record-codec.ts';
-import { type KeyRecord, memoryOf, type Page, type PagedRecord, type PageOutline } from './records.ts';
+import type { KeyRecord, Page, PagedRecord, PageOutline } from './records.ts';
 import { isSpliced } from './splices.ts';
 
 export interface EngineReader extends Pick<Engine, 'cursor'> {
@@ -36,8 +36,6 @@ const FROZEN_CACHE_BYTES = 256 * 1024;
 const WHOLE_ONE_IN = 32;
 /** Bases stay in memory until their batch is logged. */
 const BASES_MAX = 2048;
-/** A large value would evict dozens of small records, so a full cache seldom takes one. A popular one soon gets in. */
-const LARGE_VALUE = { bytes: 8192, admittedOneIn: 16 };
 const GOLDEN_RATIO = 0.618_033_988_75;
 
 export class RecordCache {
@@ -57,8 +55,7 @@ export class RecordCache {
   readonly #prefix: Binary;
   readonly #splicedChangesMax: number;
   readonly #onRecord: () => void;
-  /** Null: the engine has no such record. */
-  readonly #clean: SizedCache<PagedRecord | null>;
+  readonly #clean: CleanRecords;
   /** The latest unapplied change of each address. */
   #pinned = new Map<Binary, Change>();
   #open = new Map<Binary, Change>();
@@ -80,7 +77,7 @@ export class RecordCache {
     this.#prefix = prefix;
     this.#onRecord = pacedBy(keepAlive);
     this.#engine = engine;
-    this.#clean = new SizedCache({ bytesMax });
+    this.#clean = new CleanRecords(bytesMax);
   }
 
   get(address: Binary): PagedRecord | undefined {
@@ -103,7 +100,7 @@ export class RecordCache {
 
   #keep(address: Binary, bytes: Buffer | undefined): PagedRecord | undefined {
     const record = bytes && decodePagedRecord(bytes);
-    if (this.#admits(record)) this.#clean.set(address, record ?? null, memoryOf(record));
+    this.#clean.set(address, record ?? null);
     return record;
   }
 
@@ -116,11 +113,6 @@ export class RecordCache {
     using cursor = this.#engine.cursor({ gte: key, lte: key });
     const found = cursor.next() ? outlineOfLeaf(cursor.isValueLoaded ? cursor.valueView : cursor.valueHead) : undefined;
     return found !== undefined && isLargeLeaf(found) ? found : undefined;
-  }
-
-  #admits(record: PagedRecord | undefined): boolean {
-    if (record?.kind !== 'page' || record.values.length !== 1 || record.bytes < LARGE_VALUE.bytes) return true;
-    return this.#clean.freeBytes > 2 * record.bytes || this.#isOneIn(LARGE_VALUE.admittedOneIn);
   }
 
   #isOneIn(count: number): boolean {
@@ -228,7 +220,7 @@ export class RecordCache {
   /** Nobody looks up an entry of the expiry index or a deleted page, so these would only evict useful records. */
   #keepClean(address: Binary, record: PagedRecord | undefined): void {
     if (record === undefined ? address[FAMILY_AT] === 'k' : record.kind !== 'index')
-      this.#clean.set(address, record ?? null, memoryOf(record));
+      this.#clean.set(address, record ?? null);
     else this.#clean.delete(address);
   }
 
