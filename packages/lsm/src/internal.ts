@@ -19,7 +19,15 @@ export { TableImage, TableImageBuilder } from './transfer/table-image.ts';
 export { directoryImage, type FileImage } from './transfer/directory-image.ts';
 export { crc32 } from './encoding/checksum.ts';
 export { retained } from './encoding/copy-bytes.ts';
-export { NO_WAIT, readHead, type ReadMode, TRANSIENT, TRANSIENT_NO_WAIT, TRY } from './reads/read-mode.ts';
+export {
+  NO_WAIT,
+  readHead,
+  type ReadMode,
+  TRANSIENT,
+  TRANSIENT_NO_WAIT,
+  TRANSIENT_TRY,
+  SHARED_TRY,
+} from './reads/read-mode.ts';
 export { withFile } from './file-system/io-error.ts';
 export type { Backlog } from './background.ts';
 export { backlogOf, favourSmallWrites, overlapReads, prepareCursor, staggerFlushes } from './sharing.ts';

@@ -5,10 +5,11 @@
 import { Buffer } from 'node:buffer';
 import type { BlockCache, CachedValues } from '../cache/block-cache.ts';
 import { CODEC_NONE } from '../encoding/compression.ts';
-import { copyOf } from '../encoding/copy-bytes.ts';
+import { asTransient, copyOf, transientBytes } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import { borrowBytes, type ImmutableFileDependencies, SCRATCH_BYTES } from '../file-system/immutable-file.ts';
 import { NOT_LOADED } from '../reads/cold-read.ts';
+import type { ValueMemory } from '../reads/read-mode.ts';
 import { discardedBytes } from '../reads/page-loader.ts';
 import { BlobReadAhead } from './blob-read-ahead.ts';
 import { BlobFile } from './blob-file.ts';
@@ -30,12 +31,13 @@ export class BlobReader extends BlobFile {
     this.#cached = cache?.values();
   }
 
-  /** The value, in memory of its own, or NOT_LOADED. Throws LSM_CORRUPTION, LSM_IO. */
-  value(reference: BlobReference, fillCache = true): Buffer {
+  /** The value, or NOT_LOADED. Throws LSM_CORRUPTION, LSM_IO. */
+  value(reference: BlobReference, fillCache = true, memory: ValueMemory = 'own'): Buffer {
     const { counters } = this.dependencies;
     const key = reference.id - this.meta.firstId;
     const cached = this.#cached?.get(key);
-    const value = cached === undefined ? this.#read(reference, !fillCache) : copyOf(cached);
+    if (cached !== undefined && memory !== 'own') return cached;
+    const value = cached === undefined ? this.#read(reference, !fillCache, memory === 'transient') : copyOf(cached);
     if (value === NOT_LOADED) return value;
     if (cached !== undefined || (fillCache && this.#cached?.offer(key, value))) counters.bytesCopied += value.length;
     return value;
@@ -52,18 +54,23 @@ export class BlobReader extends BlobFile {
     super.close();
   }
 
-  #read(reference: BlobReference, isScan: boolean): Buffer {
+  #read(reference: BlobReference, isScan: boolean, isTransient: boolean): Buffer {
     const { recordBytes, codec } = reference;
     const { counters, observed } = this.dependencies;
     const offset = this.offsetOf(reference);
     observed?.loader.observer?.used?.(observed.table, offset);
-    const target = codec === CODEC_NONE ? Buffer.allocUnsafe(recordBytes) : borrowBytes(recordBytes);
+    const target =
+      codec !== CODEC_NONE
+        ? borrowBytes(recordBytes)
+        : isTransient
+          ? transientBytes(recordBytes)
+          : (observed?.loader.observer?.allocate?.(recordBytes) ?? Buffer.allocUnsafe(recordBytes));
     let stored = isScan ? this.#readInOrder(reference, offset, target) : undefined;
     if (stored === undefined) {
       if (!this.readUnlessCold(target, offset)) return NOT_LOADED;
       stored = this.#storedValue(reference, offset, target);
     }
-    if (codec === CODEC_NONE) return stored;
+    if (codec === CODEC_NONE) return isTransient ? asTransient(stored) : stored;
     const borrowed = recordBytes <= SCRATCH_BYTES ? this.uncompressBorrowed(codec, stored.length) : undefined;
     counters.bytesCopied += borrowed?.length ?? 0;
     return borrowed === undefined ? this.uncompress(codec, stored, offset) : copyOf(borrowed);

@@ -12,6 +12,7 @@ import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
 import { COLD_READ, NOT_LOADED } from '../reads/cold-read.ts';
+import { PLAIN, type ReadMode } from '../reads/read-mode.ts';
 import type { PageLoader } from '../reads/page-loader.ts';
 import type { TableFileDependencies } from '../sstable/table-file.ts';
 import { TableReader } from '../sstable/table-reader.ts';
@@ -92,13 +93,13 @@ export class TableCache {
     return reader;
   }
 
-  /** Reads a value from the blob files of a version into its own buffer. Throws the same errors as `get`. If `isTry`, it may return NOT_LOADED. */
-  readBlob(files: readonly BlobMeta[], reference: BlobReference, fillCache = true, isTry = false): Buffer {
+  /** Reads a value from the blob files of a version. Throws the same errors as `get`. */
+  readBlob(files: readonly BlobMeta[], reference: BlobReference, fillCache = true, mode: ReadMode = PLAIN): Buffer {
     const file = rangeWith(files, reference.id);
     if (file === undefined)
       throw new LsmError('LSM_CORRUPTION', `no blob file has value ${reference.id}`, { kind: 'missing' });
-    const value = this.blobReader(file).value(reference, fillCache);
-    if (value === NOT_LOADED && !isTry) throw COLD_READ;
+    const value = this.blobReader(file).value(reference, fillCache, mode.memory);
+    if (value === NOT_LOADED && !mode.isTry) throw COLD_READ;
     return value;
   }
 

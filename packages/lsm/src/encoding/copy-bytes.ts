@@ -34,7 +34,24 @@ export function transientRange(source: Buffer, from: number, length: number): Bu
   return copy;
 }
 
-/** The bytes in memory of their own. */
+const TRANSIENT_BYTES_MAX = 64 * 1024;
+/** For long values, and the last view of it that was handed out. */
+let long: { readonly memory: Buffer; last: Buffer | undefined } | undefined;
+
+/** Memory for a value from a blob file, which the next call may overwrite. */
+export function transientBytes(length: number): Buffer {
+  if (length > TRANSIENT_BYTES_MAX) return Buffer.allocUnsafe(length);
+  long ??= { memory: Buffer.allocUnsafeSlow(TRANSIENT_BYTES_MAX), last: undefined };
+  return long.memory.subarray(0, length);
+}
+
+/** Marks a view of `transientBytes` as the result of a read. */
+export function asTransient(value: Buffer): Buffer {
+  if (long !== undefined && value.length <= TRANSIENT_BYTES_MAX) long.last = value;
+  return value;
+}
+
+/** The result of a transient read, in memory that stays valid. */
 export function retained(bytes: Buffer): Buffer {
-  return transient[bytes.length] === bytes ? copyOf(bytes) : bytes;
+  return transient[bytes.length] === bytes || long?.last === bytes ? copyOf(bytes) : bytes;
 }

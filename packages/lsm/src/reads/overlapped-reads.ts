@@ -3,11 +3,14 @@
  *
  *   run each read ─► those that would wait are set aside ─► their pages arrive ─► run those again … ─► done
  */
+import { Buffer } from 'node:buffer';
 import { COLD_READ } from './cold-read.ts';
 import type { Extent, PageLoader, ReadObserver } from './page-loader.ts';
 
 /** In the last round, reads wait on the main thread. So they end, however often their pages are evicted. */
 const ROUNDS_MAX = 32;
+const SLAB_BYTES_MAX = 120 * 1024;
+const SLACK_BYTES = 8;
 
 export interface IndependentReads {
   readonly count: number;
@@ -34,6 +37,9 @@ export class OverlappedReads implements ReadObserver {
   readonly #waiting = new Set<Waiting>();
   /** What the present round has missed. */
   #missing: Extent[] | undefined;
+  #readsLeft = 0;
+  #slab: Buffer | undefined;
+  #slabAt = 0;
 
   constructor(loader: PageLoader) {
     this.#loader = loader;
@@ -52,6 +58,16 @@ export class OverlappedReads implements ReadObserver {
   /** Runs all waiting reads now, on the main thread. */
   finishAll(): void {
     for (const waiting of this.#waiting) this.#resume(waiting, false);
+  }
+
+  /** The values of a round share their memory, because each ArrayBuffer costs as much as a read. They also die together. */
+  allocate(bytes: number): Buffer {
+    if (this.#slab === undefined || this.#slab.length - this.#slabAt < bytes) {
+      const count = Math.min(this.#readsLeft, Math.floor(SLAB_BYTES_MAX / bytes));
+      if (count <= 2) return Buffer.allocUnsafe(bytes);
+      [this.#slab, this.#slabAt] = [Buffer.allocUnsafeSlow(count * bytes + count * SLACK_BYTES), 0];
+    }
+    return this.#slab.subarray(this.#slabAt, (this.#slabAt += bytes));
   }
 
   missed(extent: Extent): boolean {
@@ -73,6 +89,7 @@ export class OverlappedReads implements ReadObserver {
     this.#loader.observer = observer;
     for (let at = 0; at < count && failure === undefined; at++) {
       const index = indexes?.[at] ?? at;
+      this.#readsLeft = count - at;
       try {
         if (!reads.read(index)) (left ??= []).push(index);
       } catch (error) {
@@ -81,6 +98,7 @@ export class OverlappedReads implements ReadObserver {
       }
     }
     this.#loader.observer = outer;
+    this.#slab = undefined;
     if (failure === undefined && left !== undefined) return left;
     reads.done(failure);
     return undefined;

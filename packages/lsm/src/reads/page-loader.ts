@@ -38,6 +38,8 @@ export interface Extent {
 export interface ReadObserver {
   /** A block is wanted, from the cache or from the file. */
   used?(table: TableOnDisk, offset: number): void;
+  /** Memory for a value that is about to be read. */
+  allocate?(bytes: number): Buffer;
   /** A read is about to wait for the disk. Returns true to end it instead. */
   missed(extent: Extent): boolean;
 }

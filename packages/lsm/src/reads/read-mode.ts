@@ -3,10 +3,27 @@ import type { Buffer } from 'node:buffer';
 import { copyRange, transientRange } from '../encoding/copy-bytes.ts';
 import type { ValueHead } from '../encoding/head-patch.ts';
 
+/**
+ * Where a value is returned.
+ * - `own`: in memory that the caller may change.
+ * - `shared`: in memory that must not be changed, because it may be the cache's.
+ * - `transient`: the same, and it is valid only until the next such read, unless it is `retained`.
+ */
+export type ValueMemory = 'own' | 'shared' | 'transient';
+
+/**
+ * What a read does if it would wait for the disk.
+ * - `wait`: it waits, unless it runs within a DiskWait or among reads that overlap. Then it throws ColdRead.
+ * - `try`: the same, but the result may be NOT_LOADED in place of ColdRead.
+ * - `throw`: it always throws ColdRead.
+ */
+type OnCold = 'wait' | 'try' | 'throw';
+
 export class ReadMode {
+  readonly memory: ValueMemory;
   readonly copy: typeof copyRange;
-  /** If false, the read throws ColdRead instead of waiting for the disk. */
   readonly mayWait: boolean;
+  readonly isTry: boolean;
   /** Whether the head of a large value is enough. */
   readonly isHead: boolean;
   /** The same mode for `readHead`. */
@@ -14,21 +31,23 @@ export class ReadMode {
   /** A mode always reads the newest state. */
   readonly snapshot = undefined;
 
-  constructor(copy: typeof copyRange, mayWait: boolean, isHead = false) {
-    this.copy = copy;
-    this.mayWait = mayWait;
+  constructor(memory: ValueMemory, onCold: OnCold, isHead = false) {
+    this.memory = memory;
+    this.copy = memory === 'transient' ? transientRange : copyRange;
+    this.mayWait = onCold !== 'throw';
+    this.isTry = onCold === 'try' && !isHead;
     this.isHead = isHead;
-    this.ofHead = isHead ? this : new ReadMode(copy, mayWait, true);
+    this.ofHead = isHead ? this : new ReadMode(memory, onCold, true);
   }
 }
 
-export const PLAIN: ReadMode = new ReadMode(copyRange, true);
-export const NO_WAIT: ReadMode = new ReadMode(copyRange, false);
-/** The value is valid only until the next such read, unless it is `retained`. */
-export const TRANSIENT: ReadMode = new ReadMode(transientRange, true);
-export const TRANSIENT_NO_WAIT: ReadMode = new ReadMode(transientRange, false);
-/** For reads that overlap. Where ColdRead would be thrown, the result may be NOT_LOADED. It does not apply to heads. */
-export const TRY: ReadMode = new ReadMode(copyRange, true);
+export const PLAIN: ReadMode = new ReadMode('own', 'wait');
+export const TRY: ReadMode = new ReadMode('own', 'try');
+export const NO_WAIT: ReadMode = new ReadMode('own', 'throw');
+export const SHARED_TRY: ReadMode = new ReadMode('shared', 'try');
+export const TRANSIENT: ReadMode = new ReadMode('transient', 'wait');
+export const TRANSIENT_TRY: ReadMode = new ReadMode('transient', 'try');
+export const TRANSIENT_NO_WAIT: ReadMode = new ReadMode('transient', 'throw');
 
 /** Like `getSync`, but of a large value it returns only the head, if there is one: see the option `blobHeadBytes`. */
 export function readHead(

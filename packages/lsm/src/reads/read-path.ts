@@ -31,7 +31,7 @@ import {
 import type { ResolvedOptions } from '../options.ts';
 import { NOT_LOADED } from './cold-read.ts';
 import type { PageLoader, ReadObserver } from './page-loader.ts';
-import { PLAIN, type ReadMode, TRY } from './read-mode.ts';
+import { PLAIN, type ReadMode } from './read-mode.ts';
 import { retained } from '../encoding/copy-bytes.ts';
 import { ValueHead, withHeadPatch } from '../encoding/head-patch.ts';
 
@@ -98,13 +98,12 @@ export class ReadPath {
       isInMemtable = mode.mayWait ? this.#findBelow(lookup, view, mode) : this.#findCached(lookup, view, mode);
     if (lookup.head !== undefined)
       return ValueHead.of(lookup.head, lookup.operands) ?? this.get(userKey, sequence, view);
-    const isLoaded = lookup.value !== NOT_LOADED;
     const value =
-      lookup.operands === undefined || !isLoaded
+      lookup.operands === undefined
         ? lookup.value
         : this.resolve(lookup.value && retained(lookup.value), lookup.operands);
     // A memtable finds a value as quickly as the row cache does.
-    if (value !== undefined && isLoaded && !(isInMemtable && lookup.operands === undefined))
+    if (value !== undefined && value !== NOT_LOADED && !(isInMemtable && lookup.operands === undefined))
       rows?.add(hash, userKey, value);
     lookup.value = lookup.reference = lookup.operands = undefined;
     this.#spare = lookup;
@@ -116,8 +115,14 @@ export class ReadPath {
     for (const { memtable } of view?.memtables ?? this.#tree.sealed) if (memtable.find(lookup)) return true;
     const version = view?.version ?? this.#tree.versions.current;
     this.#findInTables(version, lookup);
+    // A merge operator may change its base.
     if (lookup.reference !== undefined && lookup.head === undefined)
-      lookup.value = this.#tables.readBlob(version.blobs, lookup.reference, true, mode === TRY);
+      lookup.value = this.#tables.readBlob(
+        version.blobs,
+        lookup.reference,
+        true,
+        lookup.operands === undefined ? mode : PLAIN,
+      );
     return false;
   }
 

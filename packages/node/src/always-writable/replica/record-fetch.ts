@@ -7,7 +7,7 @@
  */
 import { strict as assert } from 'node:assert';
 import { Buffer } from 'node:buffer';
-import { type IndependentReads, NOT_LOADED, TRY } from '@kvd/lsm/internal';
+import { type IndependentReads, NOT_LOADED, SHARED_TRY } from '@kvd/lsm/internal';
 import { type FetchMessage, type FetchReplyMessage, slotOfAddress } from '@kvd/replication';
 import { MIXED, OMITTED_BYTES_MIN, outlineIn, unlessHeld } from '@kvd/replication/internal';
 import type { ReplicaDependencies } from './dependencies.ts';
@@ -97,7 +97,7 @@ export class RecordFetch implements IndependentReads {
       throw STANDING_CHANGED;
     const header = headers?.[at];
     const mayOmit = standing === 'owner' && (takesOutlines || header !== undefined);
-    const held = mayOmit ? this.#shortest(address, header) : store.held(address, standing !== 'fallback', TRY);
+    const held = mayOmit ? this.#shortest(address, header) : store.held(address, standing !== 'fallback', SHARED_TRY);
     if (held === NOT_LOADED) return false;
     if (isKeepAliveDue(at + 1, held ?? NOTHING)) deps.scheduler.keepAlive();
     const record = this.#shown?.doubt ? recentBytes(held, store.doubtedBefore(slotOfAddress(address))) : held;

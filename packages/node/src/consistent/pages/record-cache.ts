@@ -9,7 +9,7 @@
  * A record in this cache is never changed. A transaction works on copies (changes.ts).
  */
 import type { Engine } from '@kvd/lsm';
-import { NOT_LOADED, type ReadMode, TRY } from '@kvd/lsm/internal';
+import { NOT_LOADED, type ReadMode, TRANSIENT, TRANSIENT_TRY } from '@kvd/lsm/internal';
 import { FAMILY_AT } from './addresses.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
 import { CleanRecords } from './clean-records.ts';
@@ -87,13 +87,13 @@ export class RecordCache {
     if (cached !== undefined) return cached ?? undefined;
     const shared = this.#shared?.(address);
     if (shared) return shared;
-    return this.#keep(address, this.#engine.getSync(bufferOf(this.#prefix + address)));
+    return this.#keep(address, this.#engine.getSync(bufferOf(this.#prefix + address), TRANSIENT));
   }
 
   /** Brings the record into the cache, as one of several reads that overlap. Returns false if it is not loaded yet. */
   tryLoad(address: Binary): boolean {
     if (this.#pinned.has(address) || this.#ahead?.has(address) || this.#clean.get(address) !== undefined) return true;
-    const bytes = this.#engine.getSync(bufferOf(this.#prefix + address), TRY);
+    const bytes = this.#engine.getSync(bufferOf(this.#prefix + address), TRANSIENT_TRY);
     if (bytes !== NOT_LOADED) this.#keep(address, bytes);
     return bytes !== NOT_LOADED;
   }
