@@ -43,8 +43,8 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B25: who has left a slot answers that there is nothing',
     edits: [
       {
-        file: 'packages/node/src/always-writable/replica/replica.ts',
-        find: "    if (placement.isOutdated(slot, ringEpoch)) return 'epoch';\n",
+        file: 'packages/node/src/always-writable/replica/record-fetch.ts',
+        find: "    if (placement.isOutdated(slot, this.#request.header.ringEpoch)) return 'epoch';\n",
         replace: '',
       },
     ],

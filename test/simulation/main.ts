@@ -43,7 +43,7 @@ const HELP = `npm run sim -- [flags]
   --drills A,B         what an operator does at the end: restore, new-disks (drawn)
   --replace-disks      at the end of each seed an operator replaces disks, one after the other
   --forget-deletes     deletes are forgotten while the faults go on, as in some of the seeds
-  --cold-reads         reads miss the caches, and wait for the disk off the main thread
+  --cold-reads         caches are small, and half of all reads would wait for the disk
   --tiny-steps         writes of a few elements run in steps, as long ones do
   --changes            with --consistent or --replay: a reader follows the change log, which must give the same data
   --blobs              nearly all values go to blob files

@@ -68,7 +68,7 @@ export interface Settings {
   readonly shards?: number;
   /** Even small transactions of a consistent database run in steps, and enter the log ahead of their batch. */
   readonly tinySteps?: boolean;
-  /** Reads miss the caches, and wait for the disk off the main thread. */
+  /** The caches are small, and half of all reads would wait for the disk. */
   readonly coldReads?: boolean;
   /** Another database is a small cache: cache-load.ts. */
   readonly evicts?: boolean;
@@ -106,7 +106,7 @@ export interface SettingsOverrides {
   /** The replay uses an always-writable database. */
   readonly alwaysWritable?: boolean;
   readonly shards?: number;
-  /** Reads miss the caches, and wait for the disk off the main thread. */
+  /** The caches are small, and half of all reads would wait for the disk. */
   readonly coldReads?: boolean;
 }
 

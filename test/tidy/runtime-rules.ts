@@ -9,6 +9,7 @@ export const SEAMS: readonly string[] = [
   'packages/lsm/src/file-system/node-directory-lock.ts',
   'packages/lsm/src/file-system/node-file-system.ts',
   'packages/lsm/src/file-system/node-file.ts',
+  'packages/lsm/src/file-system/node-page-cache.ts',
   'packages/lsm/src/runtime/node-cgroups.ts',
   'packages/lsm/src/runtime/node-random.ts',
   'packages/lsm/src/runtime/node-thread-priority.ts',

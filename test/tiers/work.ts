@@ -29,6 +29,10 @@ export const SIMULATIONS: readonly SeedRange[] = [
   },
   // Commands wait for the disk, and are run again.
   { script: 'sim', flags: ['--cold-reads', '--operations', '120'], seeds: 20 },
+  { script: 'sim', flags: ['--cold-reads', '--blobs', '--decisions', '--operations', '150'], seeds: 20 },
+  { script: 'sim', flags: ['--cold-reads', '--blobs', '--consistent'], seeds: 20 },
+  { script: 'sim', flags: ['--cold-reads', '--blobs', '--replay'], seeds: 20 },
+  { script: 'sim', flags: ['--cold-reads', '--blobs', '--replay', '--always-writable'], seeds: 20 },
   // Locks, queues, balances and ids of an always-writable database are linearizable under all faults.
   { script: 'sim', flags: ['--decisions', '--nodes', '3', '--operations', '150'], seeds: 300 },
   { script: 'sim', flags: ['--decisions', '--nodes', '5', '--operations', '150'], seeds: 300 },

@@ -201,9 +201,9 @@ describe('a point read', () => {
     const blockCache = new BlockCache(1 << 20);
     const reader = openTable(disk, { blockCache });
     readForward(reader.iterator({ fillCache: false }));
-    expect(blockCache.sizeBytes).toBe(0);
+    expect(blockCache.weight).toBe(0);
     readForward(reader.iterator());
-    expect(blockCache.sizeBytes).toBeGreaterThan(0);
+    expect(blockCache.weight).toBeGreaterThan(0);
   });
 });
 

@@ -30,7 +30,7 @@ function fullCache() {
 
 test('large values that are read once leave most small records in the cache', () => {
   const missesOf = fullCache();
-  missesOf(500, (i) => `small:${i}`);
+  for (let round = 0; round < 6; round++) missesOf(500, (i) => `small:${i}`);
   missesOf(200, (i) => `large:${i}`);
   expect(missesOf(500, (i) => `small:${i}`)).toBeLessThan(250);
 });

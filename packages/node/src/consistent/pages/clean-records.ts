@@ -45,9 +45,11 @@ export class CleanRecords {
     const isPassing = passing.newer.delete(address) || passing.older.delete(address);
     if (!isPassing && (this.#kept.get(address) !== undefined || this.#isOfferedAgain(address)))
       return this.#kept.set(address, record, bytes);
+    const generationBytes = Math.min(PASSING.bytesMax, PASSING.share * this.#bytesMax);
+    if (bytes > generationBytes) return;
+    if (passing.newerBytes > generationBytes)
+      [passing.older, passing.newer, passing.newerBytes] = [passing.newer, new Map(), 0];
     passing.newerBytes += bytes + ENTRY_BYTES;
-    if (passing.newerBytes > Math.min(PASSING.bytesMax, PASSING.share * this.#bytesMax))
-      this.#passing = { newer: new Map(), older: passing.newer, newerBytes: 0 };
     passing.newer.set(address, record);
   }
 
