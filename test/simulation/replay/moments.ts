@@ -134,7 +134,7 @@ export class Moments {
       tap(ShardReader, 'read', (real, { leader }, command, _, dependencies) => {
         // Here the random numbers depend on the time, which a validation may advance.
         const reply = dependencies && /RAND/.test(command[0]) ? undefined : real();
-        if (reply !== undefined) ofReply.set(reply, { nowMs: leader.runner.nowMs, number: nextNumber() });
+        if (Buffer.isBuffer(reply)) ofReply.set(reply, { nowMs: leader.runner.nowMs, number: nextNumber() });
         return reply;
       }),
       tap(ReadServer, 'takeAnswers', (real) => {

@@ -402,8 +402,10 @@ export class ReplicaMerge {
    */
   #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): boolean {
     const ahead = this.#nextStored;
-    const mode = this.#nextRead;
-    const stored = ahead === undefined ? this.#store.held(address, true, mode, 'outline') : (ahead ?? undefined);
+    // A transient read of the collection's summary would overwrite the stored record.
+    const mode = this.#nextRead.mayWait ? undefined : NO_WAIT;
+    const stored =
+      ahead === undefined ? this.#store.held(address, true, this.#nextRead, 'outline') : (ahead ?? undefined);
     this.#nextRead = TRANSIENT;
     this.#store.counters.merges++;
     const isReplaced = this.#supersedes(incoming, stored) && this.#replace(batch, address, stored, mode);
@@ -470,7 +472,7 @@ export class ReplicaMerge {
   }
 
   /** Stores `#incoming` as it came. Returns false instead if it is an element that its collection's header hides. */
-  #replace(batch: WriteBatch, address: Uint8Array, held: Uint8Array | undefined, mode: ReadMode): boolean {
+  #replace(batch: WriteBatch, address: Uint8Array, held: Uint8Array | undefined, mode?: ReadMode): boolean {
     const { dots, keeper, probe } = this.#deps;
     const incoming = this.#incoming;
     const { bytes } = incoming;

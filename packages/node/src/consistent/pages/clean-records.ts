@@ -1,8 +1,8 @@
 /**
  * The decoded records that the engine has too. Null stands for a record that the engine lacks.
  *
- * Once the cache is full, a record stays only if it was offered a short while ago too. Any other is kept for the next few
- * requests. In a large database, most records would otherwise live just long enough to reach the old heap.
+ * Once the cache is full, a record stays only if it was offered a short while ago too. Any other passes through two small
+ * generations, and stays if it is used in the second. In a large database, most records would otherwise live just long enough to reach the old heap.
  */
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import type { Binary } from './binary.ts';
@@ -13,7 +13,7 @@ const PASSING = { share: 1 / 16, bytesMax: 1024 * 1024 };
 /** What a passing record takes beside its own memory. */
 const ENTRY_BYTES = 128;
 /** One offer is remembered for this many bytes of the cache. */
-const BYTES_PER_OFFER = 2048;
+const BYTES_PER_OFFER = 512;
 
 type Records = Map<Binary, PagedRecord | null>;
 
@@ -33,7 +33,12 @@ export class CleanRecords {
     const kept = this.#kept.get(address);
     if (kept !== undefined || this.#passing === undefined) return kept;
     const newer = this.#passing.newer.get(address);
-    return newer === undefined ? this.#passing.older.get(address) : newer;
+    if (newer !== undefined) return newer;
+    const older = this.#passing.older.get(address);
+    if (older === undefined) return undefined;
+    this.#passing.older.delete(address);
+    this.#kept.set(address, older, memoryOf(older ?? undefined));
+    return older;
   }
 
   set(address: Binary, record: PagedRecord | null): void {

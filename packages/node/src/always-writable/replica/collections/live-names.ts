@@ -39,8 +39,10 @@ export function findNames(engine: Engine, keyAddress: Uint8Array, known: Summary
       names.lookedUpTo = undefined;
       break;
     }
+    // The read may throw. The next call must then look at this record again.
+    const isShown = mayBeShown(decodeOutline(outlineAt(cursor)), removed);
     names.lookedUpTo = cursor.key.subarray(prefix.length);
-    if (mayBeShown(decodeOutline(outlineAt(cursor)), removed)) setName(known, names.lookedUpTo, true);
+    if (isShown) setName(known, names.lookedUpTo, true);
   }
   if (known.names === undefined) known.tooManyOf = stored;
   return known.names !== undefined;
