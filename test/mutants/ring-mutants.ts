@@ -44,7 +44,7 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/always-writable/replica/record-fetch.ts',
-        find: "    if (placement.isOutdated(slot, this.#request.header.ringEpoch)) return 'epoch';\n",
+        find: "    if (placement.isOutdated(slot, this.request.header.ringEpoch)) return 'epoch';\n",
         replace: '',
       },
     ],

@@ -22,7 +22,7 @@ export interface IndependentReads {
    * Called if the disk is slow, with the reads that have had to wait so far. If it returns true, the reads are given up,
    * and `done` is not called.
    */
-  readonly isGivenUp?: ((waited: readonly number[]) => boolean) | undefined;
+  isGivenUp?(waited: readonly number[]): boolean;
 }
 
 interface Waiting {

@@ -4,14 +4,12 @@ const KEPT_MAX = 64;
 /** A queue on a ring buffer. An array that is emptied gives up its memory, and a connection empties its queues all the time. */
 export class Fifo<Item> {
   length = 0;
+  first: Item | undefined = undefined;
   #items = slots<Item>(2);
   #head = 0;
 
-  get first(): Item | undefined {
-    return this.#items[this.#head];
-  }
-
   push(item: Item): void {
+    if (this.length === 0) this.first = item;
     if (this.length === this.#items.length) {
       this.#items = [...this.toArray(), ...slots<Item>(this.length)];
       this.#head = 0;
@@ -24,12 +22,14 @@ export class Fifo<Item> {
     if (item === undefined) return undefined;
     this.#items[this.#head] = undefined;
     this.#head = (this.#head + 1) & (this.#items.length - 1);
+    this.first = this.#items[this.#head];
     if (--this.length === 0 && this.#items.length > KEPT_MAX) this.clear();
     return item;
   }
 
   clear(): void {
     this.#items = slots(2);
+    this.first = undefined;
     this.length = 0;
     this.#head = 0;
   }

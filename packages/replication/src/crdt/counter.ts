@@ -77,7 +77,9 @@ interface ShownDelta {
 }
 
 export function isCounter(record: DottedRecord): boolean {
-  return record.values.some((value) => value.delta);
+  const { values } = record;
+  for (let i = 0; i < values.length; i++) if (values[i]?.delta) return true;
+  return false;
 }
 
 /** Some coordinator has run the request with this id already. */

@@ -320,7 +320,8 @@ function writeEscaped(target: Buffer, at: number, text: Uint8Array): number {
 
 /** The offset behind the terminator of the escaped string that begins at `from`. */
 function endOfEscaped(source: Uint8Array, from: number): number {
-  const end = findEndOfEscaped(source, from);
+  const zero = nextEscape(source, from);
+  const end = source[zero + 1] === TERMINATOR && zero >= 0 ? zero + 2 : findEndOfEscaped(source, from);
   if (end === undefined) throw badAddress('has a key that is not escaped or not terminated');
   return end;
 }

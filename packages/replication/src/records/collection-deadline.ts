@@ -91,6 +91,7 @@ export function withoutEndedDeadlines(values: readonly DottedValue[], removed: V
  * when the latest header was written does not count, because a single server would have made a new key of that write.
  */
 export function withDeadlineOfHeaders({ values, removed = VersionVector.EMPTY }: DottedRecord): readonly DottedValue[] {
+  if (values.length < 2) return values;
   const headers = values.filter(({ collection }) => collection === 'mark');
   if (headers.length < 2) return values;
   const latest = headers.reduce((a, b) => (b.hybridTime >= a.hybridTime ? b : a));

@@ -701,7 +701,10 @@ export function withoutRemoved(part: DottedRecord, removed: VersionVector): Dott
 
 /** Returns the element as readers see it, or undefined if it was removed with its collection. */
 export function visibleElement(part: DottedRecord, removed: VersionVector): DottedRecord | undefined {
-  if (removed.isEmpty) return part;
+  return removed.isEmpty ? part : withoutCovered(part, removed);
+}
+
+function withoutCovered(part: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   const values = part.values.filter(({ dot }) => !removed.covers(dot));
   if (values.length === part.values.length) return part;
   return values.length === 0 ? undefined : { ...part, values };

@@ -18,7 +18,7 @@ import { FENCED, isStoredDespite, MIXED, type ReadBatches } from '@kvd/replicati
 import { STREAM_READ, streamKind } from '../../cluster/driver/stream-ids.ts';
 import type { MemberVersions } from '../../peers/member-versions.ts';
 import type { WhenLoaded } from '../replica/grouped-merge.ts';
-import { type Fetched, RecordFetch, readAtOnce } from '../replica/record-fetch.ts';
+import { type FetchEvents, type Fetched, RecordFetch, readAtOnce } from '../replica/record-fetch.ts';
 import type { Read } from '../requests/request.ts';
 import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
@@ -95,21 +95,33 @@ export class ReplicaRequests {
 
   /** `mayWait`: the records have just been loaded, so the fetch reads all of them at once, whatever that takes. */
   fetch(from: string, message: FetchMessage, mayWait = false): void {
-    const { engine, replica, waitingMerges, self, reads, run } = this.#deps;
+    const { engine, replica, waitingMerges } = this.#deps;
     if (!replica.longWrites.isIdle && this.#waitsForLongWrite(from, message)) return;
-    const isPreRead = streamKind(message.stream) !== STREAM_READ;
-    if (isPreRead && !mayWait && !waitingMerges.isIdle && waitingMerges.holdsAny(message.addresses))
-      return waitingMerges.add(message.addresses, 0, () => this.fetch(from, message, true));
-    const fetch: RecordFetch = new RecordFetch(replica.fetchParts, message, (fetched) => {
-      if (!fetch.hasWaited) this.#answerFetch(from, message, fetched as Fetched);
-      // The records of a pre-read, and the fence, must be from one moment.
-      else if (fetched === undefined || isPreRead) run(() => this.#fetchAgain(from, message));
-      else run(() => this.#answerFetch(from, message, fetched));
-    });
-    if (message.isBatch && !isPreRead) fetch.isGivenUp = (waited) => this.#divides(from, message, waited);
-    if (mayWait) return readAtOnce(fetch);
-    fetch.hasWaited = !overlapReads(engine, fetch);
-    if (fetch.hasWaited && from === self) run(() => reads.selfWaits(message.stream, this.#deps.now()));
+    if (!waitingMerges.isIdle && !mayWait && isPreRead(message) && waitingMerges.holdsAny(message.addresses))
+      return this.#fetchAgain(from, message);
+    const fetch = new RecordFetch(replica.fetchParts, message, from, this.#fetchEvents);
+    if (mayWait) readAtOnce(fetch);
+    else if (!overlapReads(engine, fetch)) this.#noteWait(fetch);
+  }
+
+  readonly #fetchEvents: FetchEvents<FetchMessage> = {
+    answer: (fetch, fetched) => {
+      if (fetch.hasWaited) this.#deps.run(this.#answerAfterWait.bind(this, fetch, fetched));
+      else this.#answerFetch(fetch.from, fetch.request, fetched as Fetched);
+    },
+    isGivenUp: ({ from, request }, waited) => !isPreRead(request) && this.#divides(from, request, waited),
+  };
+
+  #noteWait(fetch: RecordFetch<FetchMessage>): void {
+    const { self, reads, run, now } = this.#deps;
+    fetch.hasWaited = true;
+    if (fetch.from === self) run(() => reads.selfWaits(fetch.request.stream, now()));
+  }
+
+  /** The records of a pre-read, and the fence, must be from one moment. So a pre-read that has waited begins again. */
+  #answerAfterWait({ from, request }: RecordFetch<FetchMessage>, fetched: Fetched | undefined): void {
+    if (fetched === undefined || isPreRead(request)) this.#fetchAgain(from, request);
+    else this.#answerFetch(from, request, fetched);
   }
 
   #fetchAgain(from: string, message: FetchMessage): void {
@@ -201,6 +213,10 @@ export class ReplicaRequests {
       return refusedScan('epoch');
     return message.counted === undefined ? replica.scan(message) : replica.countKeys(message, message.counted);
   }
+}
+
+function isPreRead({ stream }: FetchMessage): boolean {
+  return streamKind(stream) !== STREAM_READ;
 }
 
 function addressesIn(item: ReplicaItem): readonly Uint8Array[] {

@@ -57,25 +57,33 @@ export type FetchRequest = Pick<FetchMessage, 'addresses' | 'isBatch' | 'held' |
   readonly header: Pick<FetchMessage['header'], 'ringEpoch'>;
 };
 
-export class RecordFetch implements IndependentReads {
+export interface FetchEvents<Request extends FetchRequest> {
+  /** `fetched` is undefined if the fetch must begin again. */
+  answer(fetch: RecordFetch<Request>, fetched: Fetched | undefined): void;
+  /** See `IndependentReads`. */
+  isGivenUp(fetch: RecordFetch<Request>, waited: readonly number[]): boolean;
+}
+
+export class RecordFetch<Request extends FetchRequest> implements IndependentReads {
   readonly count: number = 0;
   /** The caller sets it once the reads have begun to wait. */
   hasWaited = false;
-  isGivenUp: IndependentReads['isGivenUp'] = undefined;
+  /** The coordinator. */
+  readonly from: string;
   readonly #parts: FetchParts;
-  readonly #request: FetchRequest;
-  readonly #answer: (fetched: Fetched | undefined) => void;
+  readonly request: Request;
+  readonly #events: FetchEvents<Request>;
   readonly #standing: Standing | typeof MIXED;
   readonly #shown: Shown | undefined;
   readonly #records: (Uint8Array | undefined)[];
   #bytes = 0;
 
-  /** `answer` gets undefined if the fetch must begin again. */
-  constructor(parts: FetchParts, request: FetchRequest, answer: (fetched: Fetched | undefined) => void) {
+  constructor(parts: FetchParts, request: Request, from: string, events: FetchEvents<Request>) {
     const { addresses, isBatch } = request;
     this.#parts = parts;
-    this.#request = request;
-    this.#answer = answer;
+    this.request = request;
+    this.from = from;
+    this.#events = events;
     parts.store.counters.fetches++;
     const standing = addresses[0] === undefined ? 'owner' : this.#standingOf(addresses[0]);
     let isMixed = false;
@@ -90,7 +98,7 @@ export class RecordFetch implements IndependentReads {
 
   read(at: number): boolean {
     const { store, deps, longWrites } = this.#parts;
-    const { addresses, isBatch, held: headers, takesOutlines } = this.#request;
+    const { addresses, isBatch, held: headers, takesOutlines } = this.request;
     const address = addresses[at] as Uint8Array;
     const standing = this.#standing;
     if (this.hasWaited && (this.#standingOf(address) !== standing || longWrites.holds(slotOfAddress(address))))
@@ -107,16 +115,26 @@ export class RecordFetch implements IndependentReads {
     return true;
   }
 
+  isGivenUp(waited: readonly number[]): boolean {
+    return this.#events.isGivenUp(this, waited);
+  }
+
   done(error?: unknown): void {
     const [shown, { store, deps }] = [this.#shown, this.#parts];
-    if (shown === undefined) return this.#answer(refusedFetch(this.#standing));
-    if (error === STANDING_CHANGED) return this.#answer(undefined);
+    if (shown === undefined) return this.#events.answer(this, refusedFetch(this.#standing));
+    if (error === STANDING_CHANGED) return this.#events.answer(this, undefined);
     if (error !== undefined) {
       if (error !== TOO_LARGE) store.counters.refused++;
-      return this.#answer(refusedFetch(this.#request.isBatch ? MIXED : 'corrupt'));
+      return this.#events.answer(this, refusedFetch(this.request.isBatch ? MIXED : 'corrupt'));
     }
     if (this.#standing === 'fallback' && this.#bytes > 0) deps.probe('read-from-hints');
-    this.#answer({ status: 'ok', reason: '', role: shown.role, doubt: shown.doubt, records: this.#records });
+    this.#events.answer(this, {
+      status: 'ok',
+      reason: '',
+      role: shown.role,
+      doubt: shown.doubt,
+      records: this.#records,
+    });
   }
 
   /** The record's outline, unless the coordinator has another header and so needs the value. */
@@ -134,7 +152,7 @@ export class RecordFetch implements IndependentReads {
     const problem = addressProblem(address, generations);
     if (problem !== '') return problem;
     const slot = slotOfAddress(address);
-    if (placement.isOutdated(slot, this.#request.header.ringEpoch)) return 'epoch';
+    if (placement.isOutdated(slot, this.request.header.ringEpoch)) return 'epoch';
     if (placement.owns(slot)) {
       if (copies.areInSync(slot)) return 'owner';
       return copies.answer(slot) ? 'unverified-owner' : 'filling';
@@ -145,7 +163,7 @@ export class RecordFetch implements IndependentReads {
 }
 
 /** Runs the fetch in one synchronous section, which waits for the disk if it must. */
-export function readAtOnce(fetch: RecordFetch): void {
+export function readAtOnce(fetch: IndependentReads): void {
   try {
     for (let at = 0; at < fetch.count; at++) assert.ok(fetch.read(at));
   } catch (error) {

@@ -256,8 +256,8 @@ export class ReplicaStates implements Filling {
   /** Whether all copies from `fromSlot` to `toSlot`, inclusive, are in sync. */
   areInSync(fromSlot: number, toSlot = fromSlot): boolean {
     if (this.#left + this.#coming === 0) return true;
-    if (fromSlot === toSlot) return this.#states[fromSlot] === IN_SYNC;
-    return this.#all(fromSlot, toSlot, (slot) => this.#states[slot] === IN_SYNC);
+    for (let slot = fromSlot; slot <= toSlot; slot++) if (this.#states[slot] !== IN_SYNC) return false;
+    return true;
   }
 
   isMissing(slot: number): boolean {

@@ -521,6 +521,7 @@ export { WriteBatch };
 /** What the replica shows to a coordinator with this ring epoch. */
 export function fetched(replica, addresses, ringEpoch = Infinity) {
   let reply = null;
-  readAtOnce(new RecordFetch(replica.fetchParts, { addresses, header: { ringEpoch } }, (answer) => (reply = answer)));
+  const events = { answer: (_, answer) => (reply = answer) };
+  readAtOnce(new RecordFetch(replica.fetchParts, { addresses, header: { ringEpoch } }, '', events));
   return reply;
 }
