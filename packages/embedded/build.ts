@@ -11,8 +11,11 @@ const here = import.meta.dirname;
 const dist = join(here, 'dist');
 const libraries = Object.keys(JSON.parse(readFileSync(join(here, 'package.json'), 'utf8')).dependencies);
 
-/** Only a flush needs this library, and loading it takes a tenth of the start. */
-const LAZY = 'bloom-filters';
+/** Only a flush needs this library, so the start does not load it. */
+const LAZY = {
+  library: 'bloom-filters',
+  files: ['bloom-filters/dist/bloom/bloom-filter.js', 'bloom-filters/dist/hashing/hashing.js'],
+};
 const LUA = { library: 'wasmoon-lua5.1', file: 'wasmoon-lua5.1/dist/liblua5.1.wasm' };
 /** The sources import these in the usual way. */
 const IMPORTED = ['cborg', 'crc-32'];
@@ -27,6 +30,7 @@ const LOADER = './libraries.cjs';
 function loaderSource(): string {
   const cases = libraries
     .filter((name) => name !== LUA.library && !IMPORTED.includes(name))
+    .flatMap((name) => (name === LAZY.library ? LAZY.files : name))
     .map((name) => `  if (name === '${name}') return require('${name}');\n`);
   return `function load(name) {
 ${cases.join('')}  throw new Error(name + ' is not a dependency of @kvd/embedded');
@@ -40,14 +44,14 @@ exports.createRequire = () => load;
 const lateLibraries: Plugin = {
   name: 'late-libraries',
   resolveId(id, importer) {
-    if (id === LAZY) return `\0${LAZY}`;
+    if (LAZY.files.includes(id)) return `\0${id}`;
     const isOfSource = id === 'node:module' && importer?.startsWith('\0') === false;
     return isOfSource || id === LOADER ? { id: LOADER, external: true } : undefined;
   },
   load: (id) =>
-    id === `\0${LAZY}`
+    id.startsWith(`\0${LAZY.library}`)
       ? `import { createRequire } from '${LOADER}';
-         export default new Proxy({}, { get: (_, name) => createRequire()('${LAZY}')[name] });`
+         export default new Proxy({}, { get: (_, name) => createRequire()('${id.slice(1)}')[name] });`
       : undefined,
 };
 
@@ -58,7 +62,7 @@ async function bundle(input: string, name: string): Promise<void> {
   const minify = !name.startsWith('index') && { compress: false, mangle: { keepNames: true }, codegen: true };
   const { output } = await build({
     ...{ input, platform: 'node', write: false, plugins: [lateLibraries], makeAbsoluteExternalsRelative: false },
-    external: libraries.filter((library) => library !== LAZY),
+    external: libraries.filter((library) => library !== LAZY.library),
     treeshake: { moduleSideEffects: 'no-external' },
     output: { format, minify, codeSplitting: false, comments: false },
   });
