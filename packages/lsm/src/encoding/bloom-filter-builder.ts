@@ -1,9 +1,13 @@
 /**
  * Builds the Bloom filter of a table with bloom-filters. The library sizes the filter and sets its bits; its `Hashing`
- * extension point supplies the bit numbers of our format (filter.ts).
+ * extension point supplies the bit numbers of our format (bloom-filter.ts).
+ *
+ * Only the two modules that are needed are imported. The library's main module also loads lodash and a dozen other
+ * structures, which takes about 20 ms and several megabytes in each thread.
  */
 import { Buffer } from 'node:buffer';
-import bloomFilters from 'bloom-filters';
+import filterModule from 'bloom-filters/dist/bloom/bloom-filter.js';
+import hashingModule from 'bloom-filters/dist/hashing/hashing.js';
 import { encodeFilter, firstStepOf, HASHES_MAX } from './bloom-filter.ts';
 
 const BITS_MIN = 64;
@@ -17,7 +21,12 @@ interface ExportedFilter {
   readonly _filter: { readonly content: string };
 }
 
-type KeyHashing = InstanceType<typeof bloomFilters.Hashing> & { hash: number };
+type KeyHashing = InstanceType<typeof hashingModule.default> & { hash: number };
+
+/** Node.js imports a CommonJS module as its `exports`. Some bundlers and test runners import `exports.default` instead. */
+function defaultOf<Class>(module: { readonly default: Class }): Class {
+  return module.default ?? (module as Class);
+}
 
 let hashingClass: (new () => KeyHashing) | undefined;
 
@@ -26,7 +35,7 @@ let hashingClass: (new () => KeyHashing) | undefined;
  * made at its first use, so that a bundle can load the library only then.
  */
 export function newKeyHashing(): KeyHashing {
-  hashingClass ??= class extends bloomFilters.Hashing {
+  hashingClass ??= class extends defaultOf(hashingModule) {
     hash = 0;
     readonly #indexes: number[] = [];
 
@@ -70,7 +79,7 @@ export class FilterBuilder {
     if (bitsPerKey <= 0 || this.#count === 0) return undefined;
     const bits = Math.min(BITS_MAX, Math.max(BITS_MIN, this.#count * bitsPerKey));
     // The library rounds its size up. Half a bit less keeps a rounding error from adding a byte.
-    const filter = bloomFilters.BloomFilter.create((bits - 0.5) / bitsPerKey, Math.exp(-bitsPerKey * Math.LN2 ** 2));
+    const filter = defaultOf(filterModule).create((bits - 0.5) / bitsPerKey, Math.exp(-bitsPerKey * Math.LN2 ** 2));
     const hashing = newKeyHashing();
     // This assignment is how the library's README installs a hashing.
     filter._hashing = hashing;
