@@ -1,7 +1,8 @@
 /**
  * Group commit over the logs of an engine: one write at the end of each turn, at most one sync in flight, and what
  * arrives while it runs shares the next. A log is sealed before the next begins and synced before the next is, so that
- * nothing in log n + 1 is acknowledged as durable before all of log n is.
+ * nothing in log n + 1 is acknowledged as durable before all of log n is. A sealed log is synced only when a writer
+ * needs that. If its flush comes first, it is removed without ever having to reach the disk.
  *
  *   sealed, oldest first ──► current
  *   [n-1] [n]                [n+1]      syncs go from left to right
@@ -28,6 +29,8 @@ export const MARKER_DELAY_MS = 40;
  * loop costs more than a write. The loop turns after this many bytes of the log.
  */
 const TURN_BYTES = 8 * 1024;
+/** Each sealed log keeps its file open. Beyond this many, the oldest is synced and closed even if no writer needs that. */
+export const SEALED_LOGS_MAX = 4;
 
 export interface LogQueueDependencies {
   readonly fileSystem: FileSystem;
@@ -333,8 +336,9 @@ export class LogQueue {
 
   #startSync(): void {
     if (this.#syncInFlight || this.#dependencies.health.failure !== undefined) return;
+    const isAwaited = this.#waitingForSync.length > 0 || this.#sealed.some(({ waiting }) => waiting.length > 0);
+    if (!isAwaited && this.#sealed.length <= SEALED_LOGS_MAX) return;
     const oldest = this.#sealed[0];
-    if (oldest === undefined && this.#waitingForSync.length === 0) return;
     this.#syncInFlight = true;
     this.#syncs++;
     if (oldest !== undefined) {
@@ -360,6 +364,7 @@ export class LogQueue {
       this.#fail(thrown, 'the log could not be closed');
       return;
     }
+    this.#removeObsolete();
     const waiting = sealed?.waiting ?? this.#waitingForFlight;
     if (sealed === undefined) this.#waitingForFlight = [];
     this.#armMarker();
@@ -372,14 +377,23 @@ export class LogQueue {
     writer.close();
     this.#sealed.shift();
     this.#closed.push({ number: writer.logNumber, durableLength: writer.durable });
-    this.#removeObsolete();
   }
 
   #removeObsolete(): void {
+    // The sync in flight may be that of the oldest sealed log. Its end comes back here.
+    while (!this.#syncInFlight && this.#isUnneeded(this.#sealed[0])) {
+      const { writer } = this.#sealed.shift() as SealedLog;
+      this.#dependencies.remover.remove(logFileName(writer.logNumber), () => writer.close());
+    }
     for (const { number } of this.#closed) {
       if (number < this.#obsoleteBelow) this.#dependencies.remover.remove(logFileName(number));
     }
     this.#closed = this.#closed.filter((log) => log.number >= this.#obsoleteBelow);
+  }
+
+  /** Whether the log's entries are in tables, and no writer waits for its sync. */
+  #isUnneeded(log: SealedLog | undefined): boolean {
+    return log !== undefined && log.writer.logNumber < this.#obsoleteBelow && log.waiting.length === 0;
   }
 
   /** One timer for all writes of durability `interval`: its sync covers those that came since. */

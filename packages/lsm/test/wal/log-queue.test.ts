@@ -5,7 +5,7 @@ import { Health } from '../../src/health.ts';
 import { type Durability, resolveOptions } from '../../src/options.ts';
 import { RECORD_BATCH, RECORD_CLEAN_SHUTDOWN, RECORD_MARKER } from '../../src/wal/log-format.ts';
 import { type LogHistory, readLogs } from '../../src/wal/log-history.ts';
-import { LogQueue, MARKER_DELAY_MS } from '../../src/wal/log-queue.ts';
+import { LogQueue, MARKER_DELAY_MS, SEALED_LOGS_MAX } from '../../src/wal/log-queue.ts';
 import { readLog } from '../../src/wal/log-reader.ts';
 import { writeDelayMs, WriteStall } from '../../src/writes/write-stall.ts';
 import { newBench, readFile, writeFile } from '../memory-disk.ts';
@@ -293,15 +293,53 @@ describe('a log that follows another', () => {
     expect(read(2).logs).toHaveLength(1);
   });
 
-  it('lets the one before go when its entries are in tables and it is synced', () => {
+  it('lets the one before go without a sync when its entries are in tables', () => {
     const { disk, timers, queue, write } = newQueue();
     write('old', 'os');
     queue.rotate(2);
-    queue.removeBelow(2);
-    expect(disk.readdir('/db')).toContain('000001.log');
     timers.drain();
-    expect(disk.readdir('/db')).not.toContain('000001.log');
+    queue.removeBelow(2);
+    timers.drain();
+    expect(disk.readdir('/db')).toEqual(['000002.log']);
     expect(queue.liveLogs(0).map(({ number }) => number)).toEqual([2]);
+    expect(queue.statistics.syncs).toBe(0);
+  });
+
+  it.each([0, 1])('answers the writers of the one before, if its entries are in tables after %i turns', (turns) => {
+    const { disk, timers, queue, write, answers } = newQueue();
+    write('old', 'sync');
+    queue.rotate(2);
+    for (let i = 0; i < turns; i++) timers.turn();
+    queue.removeBelow(2);
+    timers.drain();
+    expect(answers).toEqual(['old']);
+    expect(disk.readdir('/db')).toEqual(['000002.log']);
+  });
+
+  it('keeps the one before while its sync runs for a writer of the next', () => {
+    const { disk, timers, queue, write, answers } = newQueue();
+    for (const logNumber of [2, 3]) {
+      write('old', 'memory');
+      queue.rotate(logNumber);
+    }
+    write('new', 'sync');
+    timers.turn();
+    queue.removeBelow(2);
+    timers.drain();
+    expect(answers).toContain('new');
+    disk.crash({ mode: 'drop-all', random: () => 0 });
+    const { logs } = readLogs(disk, '/db', disk.readdir('/db'), [{ number: 2, durableLength: 0 }]);
+    expect(logs.map(({ logNumber }) => logNumber)).toEqual([2, 3]);
+  });
+
+  it('syncs and closes the oldest ones when too many are open', () => {
+    const { timers, queue, write } = newQueue();
+    for (let i = 0; i < SEALED_LOGS_MAX + 2; i++) {
+      write('old', 'os');
+      queue.rotate(i + 2);
+    }
+    timers.drain();
+    expect(queue.statistics.syncs).toBe(2);
   });
 
   it('ends with a clean shutdown record that is on disk', () => {
