@@ -30,8 +30,11 @@ const DEFAULT_WORKER =
     .find((url) => existsSync(url)) ?? new URL('./lsm-worker.js', HERE);
 const SLICE_MS = 2;
 const IDLE_MS = 30_000;
-/** The young generation of a thread whose heap is bounded. It holds objects that live as long as an entry. */
-const YOUNG_MB = 12;
+/**
+ * The young generation of the thread. It holds objects that live as long as an entry. The buffers of dead blocks are
+ * freed when it is collected, so a larger one costs several times its size.
+ */
+const YOUNG_MB = 6;
 const NO_WORKER =
   'lsm-worker.js is missing beside the bundled program: flushes and compactions run on the main thread and slow it down. Add @kvd/lsm/lsm-worker to the entry points of the bundler, under the name lsm-worker';
 let isWarned = false;
@@ -73,8 +76,10 @@ export class WorkerRunner implements TaskRunner {
     workShares.set(this, new WorkShares());
     const heapBytes = options.heapBytesMax ?? 0;
     const heapMb = Math.ceil(heapBytes / 2 ** 20);
-    this.#resourceLimits =
-      heapBytes === 0 ? {} : { maxOldGenerationSizeMb: heapMb, maxYoungGenerationSizeMb: YOUNG_MB };
+    this.#resourceLimits = {
+      maxYoungGenerationSizeMb: YOUNG_MB,
+      ...(heapMb > 0 && { maxOldGenerationSizeMb: heapMb }),
+    };
     if (!existsSync(this.#workerUrl)) this.#inline = inlineRunner();
   }
 
