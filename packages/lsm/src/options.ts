@@ -29,6 +29,12 @@ export interface EngineOptions {
    */
   readonly memtableSizeBytes?: number;
   /**
+   * Further space in each memtable that only values for blob files (`blobValueBytesMin`) may use. Larger: longer bursts
+   * of large values without a delay. Costs: `sealedMemtablesMax` + 1 times this much memory once such values are written.
+   * @default 0
+   */
+  readonly memtableBlobBytes?: number;
+  /**
    * Sealed memtables that may wait for their flush. From half of them on, answers to writes are delayed ever more; at the
    * bound `commit` refuses with LSM_BUSY, and the promise calls wait for room.
    * @default 8
@@ -127,7 +133,7 @@ export interface EngineOptions {
    */
   readonly syncIntervalMs?: number;
   /**
-   * Memory that the engine may use, in bytes, at least 8 MiB. A third, up to 128 MiB, is left for the worker thread and
+   * Memory that the engine may use, in bytes, at least 8 MiB. A third, up to 96 MiB, is left for the worker thread and
    * for garbage. The rest is divided among memtables, caches and open tables; any of those options that is given keeps
    * its value. 0 takes a sixteenth of the machine's memory or of the container's limit, from 96 to 384 MiB. With 0 and a
    * `memtableSizeBytes`, each option has its own default instead.
@@ -194,6 +200,7 @@ export type ResolvedOptions = Required<EngineOptions>;
 
 export const DEFAULTS: ResolvedOptions = Object.freeze({
   memtableSizeBytes: 4_194_304,
+  memtableBlobBytes: 0,
   sealedMemtablesMax: 8,
   blockSizeBytes: 4096,
   tableSizeBytes: 4_194_304,
@@ -226,6 +233,7 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
 /** Smallest and largest value of each numeric option. */
 const RANGES = {
   memtableSizeBytes: [4096, 0x40000000],
+  memtableBlobBytes: [0, 0x20000000],
   sealedMemtablesMax: [1, 1024],
   blockSizeBytes: [64, 0x1000000],
   tableSizeBytes: [1024, 0x40000000],
@@ -304,6 +312,11 @@ export function checkOptionsType(kind: keyof typeof CALL_OPTIONS, options: unkno
   throw new LsmError('LSM_OPTIONS', `options must be an object with ${CALL_OPTIONS[kind].join(', ')}; found a ${type}`);
 }
 
+/** The most that a memtable holds, unless one batch is larger. */
+export function memtableCapacityBytes({ memtableSizeBytes, memtableBlobBytes }: ResolvedOptions): number {
+  return memtableSizeBytes + memtableBlobBytes;
+}
+
 /** The codec of tables of a level. */
 export function codecOfLevel(codec: ResolvedOptions['codec'], level: number): CodecName {
   if (typeof codec === 'string') return codec;
@@ -345,11 +358,16 @@ function refuse(name: string, problem: string): never {
 }
 
 const MEMTABLES = 4;
-const MEMTABLE_BYTES_MAX = 64 * 1024 * 1024;
+const MEMTABLE_BYTES_MAX = 192 * 1024 * 1024;
+/**
+ * Two thirds of a memtable are kept for blob values, as long as this much is left for other entries. Small entries are
+ * written hardly faster with more, but large values fill a memtable within milliseconds.
+ */
+const SMALL_ENTRIES_BYTES_MIN = 8 * 1024 * 1024;
 const MEMORY_BYTES_MIN = 8 * 1024 * 1024;
 const DEFAULT_MEMORY = { share: 1 / 16, bytesMin: 96 * 1024 * 1024, bytesMax: 384 * 1024 * 1024 };
 /** The worker thread, and buffers that the garbage collector has not freed yet. */
-const OVERHEAD = { share: 1 / 3, bytesMax: 128 * 1024 * 1024 };
+const OVERHEAD = { share: 1 / 3, bytesMax: 96 * 1024 * 1024 };
 
 /** A caller who sizes the memtable has planned the engine's memory, and gets no budget on top of that. */
 function defaultMemoryBytes(given: EngineOptions, limitBytes: number | undefined): number {
@@ -359,18 +377,24 @@ function defaultMemoryBytes(given: EngineOptions, limitBytes: number | undefined
 }
 
 /**
- * The options that follow from `memoryBytes`, less the overhead: a quarter for memtables, a quarter for open tables and
- * rows, the rest for blocks. Undefined for 0, which leaves the defaults.
+ * The options that follow from `memoryBytes`, less the overhead: a third for memtables and the rest for caches. Open
+ * tables and rows get a third of that, and blocks get the rest. Undefined for 0, which leaves the defaults.
  */
 function memoryShares(memoryBytes: number): EngineOptions | undefined {
   if (!(memoryBytes > 0)) return undefined;
   const overhead = Math.min(OVERHEAD.bytesMax, Math.floor(memoryBytes * OVERHEAD.share));
   const shared = Math.max(memoryBytes - overhead, MEMORY_BYTES_MIN);
-  const quarter = Math.floor(shared / 4);
-  const memtableSizeBytes = Math.min(MEMTABLE_BYTES_MAX, Math.floor(quarter / MEMTABLES));
-  const used = memtableSizeBytes * MEMTABLES + quarter;
-  const blockCacheSizeBytes = shared - used;
-  const rowCacheSizeBytes = Math.floor(quarter / 8);
-  const caches = { blockCacheSizeBytes, rowCacheSizeBytes, openTablesSizeBytes: quarter - rowCacheSizeBytes };
-  return { memtableSizeBytes, sealedMemtablesMax: MEMTABLES - 1, ...caches };
+  const capacity = Math.min(MEMTABLE_BYTES_MAX, Math.floor(shared / 3 / MEMTABLES));
+  const memtableSizeBytes = Math.min(capacity, Math.max(SMALL_ENTRIES_BYTES_MIN, Math.floor(capacity / 3)));
+  const memtables = { memtableSizeBytes, memtableBlobBytes: capacity - memtableSizeBytes };
+  const cacheBytes = shared - capacity * MEMTABLES;
+  const tablesAndRowsBytes = Math.floor(cacheBytes / 3);
+  const blockCacheSizeBytes = cacheBytes - tablesAndRowsBytes;
+  const rowCacheSizeBytes = Math.floor(tablesAndRowsBytes / 8);
+  const caches = {
+    blockCacheSizeBytes,
+    rowCacheSizeBytes,
+    openTablesSizeBytes: tablesAndRowsBytes - rowCacheSizeBytes,
+  };
+  return { ...memtables, sealedMemtablesMax: MEMTABLES - 1, ...caches };
 }

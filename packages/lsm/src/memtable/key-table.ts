@@ -11,16 +11,31 @@ import type { Arena } from './arena.ts';
 const SLOTS_MIN = 256;
 const PROBES_MAX = 32;
 
+/**
+ * The slots stay with an arena's memory, and the next memtable in that memory reuses them. Otherwise each memtable would
+ * grow its table anew, and leave megabytes that only a full garbage collection frees.
+ */
+const slotsByMemory = new WeakMap<ArrayBufferLike, Int32Array>();
+
 export class KeyTable {
   readonly #arena: Arena;
   /** Pairs of hash and key. The number of pairs is a power of two. */
-  #slots = new Int32Array(2 * SLOTS_MIN);
+  #slots: Int32Array;
   #count = 0;
   /** By the key's bytes, as latin1. */
   #overflow = new Map<string, { readonly hash: number; readonly key: number }>();
 
+  /** An earlier table for the arena's memory must not be used again. */
   constructor(arena: Arena) {
     this.#arena = arena;
+    this.#slots = slotsByMemory.get(arena.bytes.buffer)?.fill(0) ?? new Int32Array(2 * SLOTS_MIN);
+  }
+
+  /** Makes space for this many keys in all. At most five slots in eight are used. */
+  reserve(keys: number): void {
+    let { length } = this.#slots;
+    while (keys * 16 > length * 5) length *= 2;
+    if (length > this.#slots.length) this.#grow(length);
   }
 
   /** The key that equals `length` bytes of `source`, or 0. */
@@ -37,8 +52,7 @@ export class KeyTable {
 
   /** The key must be new. */
   add(hash: number, key: number): void {
-    // At most five slots in eight are used.
-    if (++this.#count * 16 > this.#slots.length * 5) this.#grow();
+    this.reserve(++this.#count);
     this.#place(hash, key);
   }
 
@@ -56,10 +70,11 @@ export class KeyTable {
     this.#overflow.set(arena.bytes.toString('latin1', start, start + arena.keyLength(key)), { hash, key });
   }
 
-  #grow(): void {
+  #grow(length: number): void {
     const slots = this.#slots;
     const overflow = this.#overflow;
-    this.#slots = new Int32Array(2 * slots.length);
+    this.#slots = new Int32Array(length);
+    slotsByMemory.set(this.#arena.bytes.buffer, this.#slots);
     this.#overflow = new Map();
     for (let at = 0; at < slots.length; at += 2) {
       if (slots[at + 1] !== 0) this.#place(slots[at] as number, slots[at + 1] as number);

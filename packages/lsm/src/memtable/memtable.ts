@@ -85,13 +85,21 @@ export class Memtable {
   /** The bytes of the values of at least this length. If there is one, those of over half the length may count too. */
   valueBytesFrom(length: number): number {
     if (this.largestValueBytes < length) return 0;
-    return this.#valueBytes.slice(0, Math.clz32(length) + 1).reduce((sum, bytes) => sum + bytes);
+    let bytes = 0;
+    for (let bits = Math.clz32(this.largestValueBytes); bits <= Math.clz32(length); bits++)
+      bytes += this.#valueBytes[bits] as number;
+    return bytes;
   }
 
   /** Indexes and range deletes count, though they lie outside the arena. Below 0 when range deletes took more. */
   get bytesFree(): number {
     const outside = this.#entries.keys * KEY_INDEX_BYTES + this.#rangeDeleteBytes + (this.#fragments?.bytes ?? 0);
     return this.#entries.bytes.length - this.bytesUsed - outside;
+  }
+
+  /** Sizes the hash table for this many keys at once, which is cheaper than growing it step by step. */
+  expectKeys(count: number): void {
+    this.#table.reserve(count);
   }
 
   /**

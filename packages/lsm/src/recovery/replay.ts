@@ -12,8 +12,8 @@ import { JobMaker } from '../compaction/job-maker.ts';
 import { LsmError } from '../errors.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import { ArenaPool } from '../memtable/arena-pool.ts';
-import { EMPTY_ARENA_BYTES, Memtable } from '../memtable/memtable.ts';
-import type { ResolvedOptions } from '../options.ts';
+import { EMPTY_ARENA_BYTES, ENTRY_OVERHEAD_BYTES_MAX, Memtable } from '../memtable/memtable.ts';
+import { memtableCapacityBytes, type ResolvedOptions } from '../options.ts';
 import { nextTurn } from '../promises.ts';
 import type { OpenTableOf } from '../reads/read-path.ts';
 import type { Random, Timers } from '../runtime/timers.ts';
@@ -70,7 +70,7 @@ export class Replay {
     this.#state = state;
     this.#nextFileNumber = state.nextFileNumber;
     this.#lastSequence = state.lastSequence;
-    this.arenas = new ArenaPool(options.memtableSizeBytes, options.sealedMemtablesMax + 1);
+    this.arenas = new ArenaPool(memtableCapacityBytes(options), options.sealedMemtablesMax + 1);
     this.#maker = new JobMaker({
       directory,
       options,
@@ -82,10 +82,11 @@ export class Replay {
 
   async run(history: LogHistory): Promise<void> {
     const batches = history.logs.flatMap(({ records }) => records.filter(isBatch));
-    const bytes = batches.reduce((sum, { payload, count }) => sum + memtableBytesMax(payload, count), 0);
+    const bytes = batches.reduce((sum, batch) => sum + this.#memtableBytesMax(batch), 0);
     if (this.#shouldCarry(batches, bytes)) {
       this.carried = batches;
       this.#memtable = new Memtable(this.arenas.take(bytes + EMPTY_ARENA_BYTES));
+      this.#memtable.expectKeys(batches.reduce((sum, { count }) => sum + count, 0));
     }
     let before = 0;
     let pausedAt = 0;
@@ -97,7 +98,7 @@ export class Replay {
           throw new LsmError('LSM_CORRUPTION', `${log.file}: sequence numbers go back at ${record.offset}`, where);
         }
         before = record.firstSequence + record.count - 1;
-        if (this.carried.length === 0) await this.#makeSpace(memtableBytesMax(record.payload, record.count));
+        if (this.carried.length === 0) await this.#makeSpace(this.#memtableBytesMax(record));
         this.#replay(this.#memtable as Memtable, record);
         if (this.entries < pausedAt + ENTRIES_PER_TURN) continue;
         pausedAt = this.entries;
@@ -112,12 +113,18 @@ export class Replay {
     return { ...this.#state, nextFileNumber: this.#nextFileNumber, lastSequence: this.#lastSequence + gap };
   }
 
+  /** Only additions take more than their encoded size, and only an engine with a merge operator has logged any. */
+  #memtableBytesMax({ payload, count }: LogRecord): number {
+    if (this.#state.mergeOperatorName === '') return payload.length + count * ENTRY_OVERHEAD_BYTES_MAX;
+    return memtableBytesMax(payload, count);
+  }
+
   /** `arenaBytes` is an upper bound. It is far too high for additions, but unused pages of an arena cost nothing. */
   #shouldCarry(batches: readonly LogRecord[], arenaBytes: number): boolean {
     const { fileSystem, directory, options, wasDiskFull } = this.#dependencies;
     const bytes = batches.reduce((sum, { payload }) => sum + payload.length, 0);
     if (options.readOnly || wasDiskFull || bytes < CARRIED_BYTES_MIN) return false;
-    if (bytes > CARRIED_MEMTABLES_MAX * options.memtableSizeBytes || arenaBytes > CARRIED_BYTES_MAX) return false;
+    if (bytes > CARRIED_MEMTABLES_MAX * memtableCapacityBytes(options) || arenaBytes > CARRIED_BYTES_MAX) return false;
     const space = fileSystem.space?.(directory);
     return space === undefined || hasRoomToOpen(space, 2 * arenaBytes);
   }

@@ -14,7 +14,7 @@ import type { EngineLog } from '../engine-log.ts';
 import { LsmError } from '../errors.ts';
 import type { EventHub } from '../event-hub.ts';
 import type { DiskSpace, FileSystem } from '../file-system/file-system.ts';
-import type { ResolvedOptions } from '../options.ts';
+import { memtableCapacityBytes, type ResolvedOptions } from '../options.ts';
 import type { TimerHandle, Timers } from '../runtime/timers.ts';
 import type { WriteBatch } from './write-batch.ts';
 
@@ -190,9 +190,10 @@ export class SpaceWatch {
   }
 
   #reserve(): number {
-    const { spaceReserveBytes, memtableSizeBytes, sealedMemtablesMax, tableSizeBytes } = this.#dependencies.options;
+    const { options } = this.#dependencies;
+    const { spaceReserveBytes, sealedMemtablesMax, tableSizeBytes } = options;
     if (spaceReserveBytes > 0) return spaceReserveBytes;
-    return memtableSizeBytes * (sealedMemtablesMax + 1) + tableSizeBytes * COMPACTION_TABLES;
+    return memtableCapacityBytes(options) * (sealedMemtablesMax + 1) + tableSizeBytes * COMPACTION_TABLES;
   }
 
   #setLow(isLow: boolean): void {

@@ -11,7 +11,7 @@ import { LsmError } from '../errors.ts';
 import type { Done } from '../file-system/file-system.ts';
 import { ioError, isOutOfFiles } from '../file-system/io-error.ts';
 import type { Health } from '../health.ts';
-import { EMPTY_ARENA_BYTES, ENTRY_OVERHEAD_BYTES_MAX } from '../memtable/memtable.ts';
+import { EMPTY_ARENA_BYTES, ENTRY_OVERHEAD_BYTES_MAX, type Memtable } from '../memtable/memtable.ts';
 import type { Durability, ResolvedOptions } from '../options.ts';
 import type { SnapshotList } from '../reads/snapshot.ts';
 import type { LoggedMemtable, Tree } from '../reads/tree.ts';
@@ -114,7 +114,7 @@ export class WritePath {
     }
     this.#insert(payload, first);
     tree.advance(batch.count);
-    if (tree.active.bytesFree < this.#largeBytes) logs.prepare(() => tree.versions.newFileNumber());
+    if (this.#bytesLeftIn(tree.active) < this.#largeBytes) logs.prepare(() => tree.versions.newFileNumber());
     if (!isLarge || !this.hasRoom) return undefined;
     const problem = this.#rotate(0);
     // The batch is in: where there is no file for the next log yet, the next write makes it.
@@ -126,15 +126,24 @@ export class WritePath {
     const { active } = tree;
     const fits = bytes <= active.bytesFree;
     const { isEmpty } = active;
-    const endsEarly = isLarge || (this.shortMemtables > 0 && this.#isShortOneFull());
+    const endsEarly =
+      isLarge || bytes > this.#bytesLeftIn(active) || (this.shortMemtables > 0 && this.#isShortOneFull());
     if (fits && (isEmpty || !endsEarly)) return undefined;
     if (isEmpty) return this.#guard(() => tree.enlargeEmpty(bytes + EMPTY_ARENA_BYTES));
     // Large batches seal memtables that are partly empty. Their unused space does not count against the bound.
-    const unusedBytes = tree.sealed.reduce((sum, { memtable }) => sum + memtable.bytesFree, 0);
+    const unusedBytes = tree.sealed.reduce((sum, { memtable }) => sum + Math.max(0, this.#bytesLeftIn(memtable)), 0);
     const waiting = tree.sealed.length - Math.trunc(unusedBytes / options.memtableSizeBytes);
     if (waiting >= options.sealedMemtablesMax + overdraft)
       return new LsmError('LSM_BUSY', 'too many memtables wait for their flush; try again later');
     return this.#rotate(bytes + EMPTY_ARENA_BYTES);
+  }
+
+  /** The memtable's free bytes, less the space for blob values that none has used yet. */
+  #bytesLeftIn(memtable: Memtable): number {
+    const { memtableBlobBytes, blobValueBytesMin } = this.#dependencies.options;
+    if (memtableBlobBytes === 0) return memtable.bytesFree;
+    const blobBytes = memtable.valueBytesFrom(blobValueBytesMin || Infinity);
+    return memtable.bytesFree - Math.max(0, memtableBlobBytes - blobBytes);
   }
 
   /** While a flush is under way, a memtable gets its whole size. */

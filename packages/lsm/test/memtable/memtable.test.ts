@@ -189,6 +189,18 @@ describe('a memtable', () => {
     pool.give(memtable.arena);
   });
 
+  it('finds no key of the memtable that had its arena before, however large its hash table was', () => {
+    const arenas = new ArenaPool(1 << 20, 1);
+    const before = new Memtable(arenas.take());
+    before.expectKeys(300);
+    const many = Array.from({ length: 2000 }, (_, i) => Buffer.from(`key ${i}`));
+    for (const [i, key] of many.entries()) add(before, key, i + 1, KIND_PUT, key);
+    expect(many.filter((key) => before.find(new Lookup(key, 9999, filterHash(key))))).toHaveLength(2000);
+    arenas.give(before.arena);
+    const after = new Memtable(arenas.take());
+    expect(many.filter((key) => after.find(new Lookup(key, 9999, filterHash(key))))).toEqual([]);
+  });
+
   it('starts empty in an arena that was used before', () => {
     const small = new ArenaPool(4096, 1);
     const arena = small.take();
