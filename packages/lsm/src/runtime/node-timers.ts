@@ -2,6 +2,21 @@
 import type { TimerHandle, Timers } from './timers.ts';
 
 const RESOLVED = Promise.resolve();
+/** The kinds of active resources through which no request or result arrives. */
+const LOCAL_RESOURCES: ReadonlySet<string> = new Set(['Timeout', 'Immediate', 'TTYWrap']);
+/** A server may have thousands of resources to list, so a refusal holds for this long. */
+const REFUSAL_MS = 100;
+
+let refusedUntilMs = 0;
+
+/** Sees only what keeps the event loop alive, as a listening server does unless it was unreferenced. */
+function mayBlock(): boolean {
+  const nowMs = performance.now();
+  if (nowMs < refusedUntilMs) return false;
+  if (process.getActiveResourcesInfo().every((kind) => LOCAL_RESOURCES.has(kind))) return true;
+  refusedUntilMs = nowMs + REFUSAL_MS;
+  return false;
+}
 
 /** Timers of Node. */
 export const nodeTimers: Timers = {
@@ -13,4 +28,5 @@ export const nodeTimers: Timers = {
   microtask: (callback) => void RESOLVED.then(callback),
   // A tick that a microtask queues runs when no microtask is left.
   afterMicrotasks: (callback) => void RESOLVED.then(() => process.nextTick(callback)),
+  mayBlock,
 };

@@ -11,6 +11,11 @@ export interface Timers {
   microtask?(callback: () => void): void;
   /** Runs `callback` within this turn, once all promise reactions have run. */
   afterMicrotasks?(callback: () => void): void;
+  /**
+   * Whether the thread serves no socket and waits for no other I/O, so that it may wait for the disk itself. Without it,
+   * every sync of the log runs off the thread.
+   */
+  mayBlock?(): boolean;
 }
 
 export type TimerHandle = unknown;

@@ -31,6 +31,8 @@ export const MARKER_DELAY_MS = 40;
 const TURN_BYTES = 8 * 1024;
 /** Each sealed log keeps its file open. Beyond this many, the oldest is synced and closed even if no writer needs that. */
 export const SEALED_LOGS_MAX = 4;
+/** A sync is expected to be quick if the last one took less than this, and if it covers no more than this. */
+export const QUICK_SYNC = { ms: 1, bytes: 64 * 1024 } as const;
 
 export interface LogQueueDependencies {
   readonly fileSystem: FileSystem;
@@ -77,6 +79,7 @@ export class LogQueue {
   /** Writers that the sync in flight will answer. */
   #waitingForFlight: Done[] = [];
   #syncInFlight = false;
+  #lastSyncMs = Number.POSITIVE_INFINITY;
   #turnScheduled = false;
   /** Writers were answered, and their promise reactions are still running. */
   #isAnswering = false;
@@ -290,6 +293,7 @@ export class LogQueue {
       this.#fail(error, 'the write of the log failed');
       return;
     }
+    if (this.#waitingForWrite.length === 0) return this.#startSync();
     // The sync first: those who are answered may append more, which this sync must not answer for.
     this.#startSync();
     this.#answerWritten();
@@ -348,7 +352,25 @@ export class LogQueue {
     assert.equal(this.#current.groupLength, 0, 'a sync must cover all that its writers framed');
     this.#waitingForFlight = this.#waitingForSync;
     this.#waitingForSync = [];
-    this.#current.sync((error) => this.#endSync(error, undefined));
+    const { timers } = this.#dependencies;
+    const startedMs = timers.monotonicMs();
+    const done: Done = (error) => {
+      this.#lastSyncMs = timers.monotonicMs() - startedMs;
+      this.#endSync(error, undefined);
+    };
+    if (this.#maySyncNow()) this.#current.syncNow(done);
+    else this.#current.sync(done);
+  }
+
+  /**
+   * The trip through the thread pool takes about half as long as a quick sync. A lone writer is spared it, unless the
+   * thread has anything else to serve, because any sync may turn out to be slow.
+   */
+  #maySyncNow(): boolean {
+    if (this.#waitingForFlight.length > 1 || this.#waitingForWrite.length > 0) return false;
+    const isQuick =
+      this.#lastSyncMs < QUICK_SYNC.ms && this.#current.written - this.#current.durable <= QUICK_SYNC.bytes;
+    return isQuick && this.#dependencies.timers.mayBlock?.() === true;
   }
 
   #endSync(error: Error | undefined, sealed: SealedLog | undefined): void {

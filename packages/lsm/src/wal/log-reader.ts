@@ -57,6 +57,7 @@ export interface LogContents {
   readonly records: readonly LogRecord[];
   /** Where the first bad record begins, or the file's end. */
   readonly validLength: number;
+  /** The file's size without the zeros at its end. The writer may have extended it (log-writer.ts). */
   readonly sizeBytes: number;
   /** The greatest `durable up to` of any whole record, those behind the first bad one included. */
   readonly durableWitness: number;
@@ -80,17 +81,19 @@ export function readLog(file: File, name: string, logNumber: number): LogContent
     durableWitness = Math.max(durableWitness, durableUpToAt(bytes, at));
     at += RECORD_HEADER_BYTES + record.payload.length;
   }
-  const behind = scanBehind(bytes, at, logNumber);
+  let sizeBytes = bytes.length;
+  while (sizeBytes > at && bytes[sizeBytes - 1] === 0) sizeBytes--;
+  const behind = scanBehind(bytes, { from: at, to: sizeBytes }, logNumber);
   return {
     file: name,
     logNumber,
     header,
     records,
     validLength: at,
-    sizeBytes: bytes.length,
+    sizeBytes,
     durableWitness: Math.max(durableWitness, behind.durableWitness),
     behind: behind.records,
-    ending: endingOf(records.at(-1), at === bytes.length),
+    ending: endingOf(records.at(-1), at === sizeBytes),
   };
 }
 
@@ -102,11 +105,15 @@ export function checkDurablePart(log: LogContents, durable: number): void {
   throw new LsmError('LSM_CORRUPTION', message, { file: log.file, offset: log.validLength, kind: 'wal-middle' });
 }
 
-/** Looks for whole records of this log at every offset behind the bad one. */
-function scanBehind(bytes: Buffer, from: number, logNumber: number): { durableWitness: number; records: LogRecord[] } {
+/** Looks for whole records of this log that start at any offset from `from` up to `to`. */
+function scanBehind(
+  bytes: Buffer,
+  { from, to }: { from: number; to: number },
+  logNumber: number,
+): { durableWitness: number; records: LogRecord[] } {
   let durableWitness = 0;
   const records: LogRecord[] = [];
-  for (let at = from; at + RECORD_HEADER_BYTES <= bytes.length; at++) {
+  for (let at = from; at < to; at++) {
     if (!isRecordAt(bytes, at, logNumber)) continue;
     durableWitness = Math.max(durableWitness, durableUpToAt(bytes, at));
     records.push(recordAt(bytes, at));

@@ -23,6 +23,7 @@ const APART_BYTES = 256 * 1024;
 /** A group above this does not wait for the end of the turn. */
 export const GROUP_BYTES_MAX = 1024 * 1024;
 const GROUP_BUFFER_BYTES = 128 * 1024;
+const EXTENSION_BYTES = 64 * 1024;
 const EMPTY = Buffer.alloc(0);
 
 /** The buffer in which groups are framed; one for all logs of an engine. */
@@ -52,6 +53,7 @@ export class LogWriter {
   #groupLength = 0;
   #written = 0;
   #durable = 0;
+  #extendedTo = 0;
   /** `durable` as the last framed record tells it. */
   #told = 0;
 
@@ -115,8 +117,30 @@ export class LogWriter {
     });
   }
 
+  /** Like `sync`, on the calling thread. `done` runs before this returns. */
+  syncNow(done: Done): void {
+    if (this.#written >= this.#extendedTo) this.#extend();
+    try {
+      this.#file.syncNow();
+    } catch (error) {
+      return done(error as Error);
+    }
+    this.#durable = this.#written;
+    done();
+  }
+
   close(): void {
     this.#file.close();
+  }
+
+  /** A sync need not write the file's metadata while its size stays the same. The added bytes read as zeros. */
+  #extend(): void {
+    this.#extendedTo = this.#written + EXTENSION_BYTES;
+    try {
+      this.#file.truncate(this.#extendedTo);
+    } catch {
+      // The file then grows with each write. If the disk has failed, the sync reports that.
+    }
   }
 
   #frame(kind: number, payload: Buffer, firstSequence: number, count: number): void {

@@ -17,7 +17,7 @@ const CLOCK_STEP_MS = 10;
 /** Virtual time after which nothing comes any more. */
 const HANG_MS = 120_000;
 
-/** Like Node's timers, these run microtasks, and then `afterMicrotasks` callbacks, before the next turn. */
+/** Like Node's timers, these run microtasks, and then `afterMicrotasks` callbacks, before the next turn. They allow blocking syncs. */
 class EagerTimers extends ManualTimers {
   readonly #microtasks: (() => void)[] = [];
   readonly #beforeTurn: (() => void)[] = [];
@@ -28,6 +28,10 @@ class EagerTimers extends ManualTimers {
 
   afterMicrotasks(callback: () => void): void {
     this.#beforeTurn.push(callback);
+  }
+
+  mayBlock(): boolean {
+    return true;
   }
 
   override turn(): boolean {

@@ -5,13 +5,14 @@ import { Health } from '../../src/health.ts';
 import { type Durability, resolveOptions } from '../../src/options.ts';
 import { RECORD_BATCH, RECORD_CLEAN_SHUTDOWN, RECORD_MARKER } from '../../src/wal/log-format.ts';
 import { type LogHistory, readLogs } from '../../src/wal/log-history.ts';
-import { LogQueue, MARKER_DELAY_MS, SEALED_LOGS_MAX } from '../../src/wal/log-queue.ts';
+import { LogQueue, MARKER_DELAY_MS, QUICK_SYNC, SEALED_LOGS_MAX } from '../../src/wal/log-queue.ts';
 import { readLog } from '../../src/wal/log-reader.ts';
 import { writeDelayMs, WriteStall } from '../../src/writes/write-stall.ts';
 import { newBench, readFile, writeFile } from '../memory-disk.ts';
 
-function newQueue() {
+function newQueue(mayBlock?: () => boolean) {
   const { disk, timers } = newBench();
+  Object.assign(timers, { mayBlock });
   const health = new Health();
   const stall = new WriteStall(timers);
   const remover = new FileRemover(disk, '/db', undefined);
@@ -168,6 +169,76 @@ describe('group commit', () => {
     const { records, durableWitness } = readLog(disk.open('/db/000001.log', 'read'), 'log', 1);
     expect(records.map(({ kind }) => kind)).toEqual([RECORD_BATCH, RECORD_BATCH, RECORD_MARKER]);
     expect(durableWitness).toBe(records[1]?.offset);
+  });
+});
+
+describe('a lone durable write', () => {
+  /** The first sync has shown that the disk is quick. A sync that blocks answers within one turn. */
+  function onQuickDisk(mayBlock = true) {
+    const bench = newQueue(() => mayBlock);
+    const { timers, write, answers } = bench;
+    const blocks = (...names: string[]): boolean => {
+      for (const name of names) write(name, 'sync');
+      timers.turn();
+      const isAnswered = answers.includes(names[0] as string);
+      timers.drain();
+      return isAnswered;
+    };
+    expect(blocks('first')).toBe(false);
+    return { ...bench, blocks };
+  }
+
+  it('is synced on the calling thread, and survives a power failure', () => {
+    const { disk, blocks, history, payloads } = onQuickDisk();
+    expect([blocks('a'), blocks('b')]).toEqual([true, true]);
+    disk.crash({ mode: 'drop-all', random: () => 0 });
+    expect(payloads(history())).toEqual(['first', 'a', 'b']);
+    expect(history()).toMatchObject({ bytesTruncated: 0, cleanShutdown: false });
+  });
+
+  it('leaves the thread free if the thread has other work, the write is large, or other writers wait', () => {
+    expect(onQuickDisk(false).blocks('a')).toBe(false);
+    expect(onQuickDisk().blocks('a'.repeat(QUICK_SYNC.bytes))).toBe(false);
+    expect(onQuickDisk().blocks('a', 'b')).toBe(false);
+    const { write, blocks } = onQuickDisk();
+    write('unsynced', 'os');
+    expect(blocks('a')).toBe(false);
+  });
+
+  it('leaves the thread free after a slow sync, until one is quick again', () => {
+    const { disk, timers, blocks } = onQuickDisk();
+    disk.onCall = ({ operation }) => void (operation === 'sync' && timers.advance(QUICK_SYNC.ms));
+    expect([blocks('a'), blocks('b')]).toEqual([true, false]);
+    disk.onCall = undefined;
+    expect([blocks('c'), blocks('d')]).toEqual([false, true]);
+  });
+
+  it('does not answer a write that its own answer makes before that is in the file', () => {
+    const { timers, queue, write, answers } = onQuickDisk();
+    queue.append(Buffer.from('a'), 2, 1);
+    queue.wait('sync', () => write('b', 'os'));
+    timers.turn();
+    expect(answers).toEqual(['first']);
+    timers.turn();
+    expect(answers).toEqual(['first', 'b']);
+  });
+
+  it('fails if its sync fails, but not if the file cannot be extended', () => {
+    const { disk, blocks, answers } = onQuickDisk();
+    for (const failing of ['truncate', 'sync']) {
+      disk.onCall = ({ operation, path }) => (operation === failing ? fileError('EIO', operation, path) : undefined);
+      blocks(failing);
+    }
+    expect(answers).toEqual(['first', 'truncate', 'sync: LSM_DURABILITY_LOST']);
+  });
+
+  it('does not change the size of the file each time, and the log still ends cleanly', () => {
+    const { disk, timers, queue, blocks, history } = onQuickDisk();
+    const sizes = ['a', 'b', 'c'].map((name) => blocks(name) && disk.size('/db/000001.log'));
+    expect(new Set(sizes).size).toBe(1);
+    queue.finish((error) => expect(error).toBeUndefined());
+    timers.drain();
+    expect(history()).toMatchObject({ bytesTruncated: 0, cleanShutdown: true });
   });
 });
 
