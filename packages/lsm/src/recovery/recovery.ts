@@ -66,10 +66,12 @@ export interface Recovered {
   readonly memtables: readonly Memtable[];
   readonly arenas: ArenaPool;
   /**
-   * The write batches that were replayed into `memtables`. The batches must be durable in the new log before a MANIFEST
+   * The write batches that `fillCarried` replays into `memtables`. The batches must be durable in the new log before a MANIFEST
    * lists that log.
    */
   readonly carried: readonly LogRecord[];
+  /** If batches are carried, this must be fulfilled before `memtables` are read or a MANIFEST lists the new log. */
+  readonly fillCarried: () => Promise<void>;
   /** The names of other programs' files that look like the engine's. */
   readonly foreign: ReadonlySet<string>;
   /** The logs that were read. */
@@ -107,6 +109,7 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
     memtables,
     arenas,
     carried,
+    fillCarried: () => replay.fillCarried(),
     foreign,
     logNumbers: history.numbers,
     manifestNumber: found.manifestNumber,

@@ -61,6 +61,7 @@ export class Replay {
   #memtable: Memtable | undefined;
   #nextFileNumber: number;
   #lastSequence: number;
+  #entriesInTurn = 0;
   records = 0;
   entries = 0;
 
@@ -80,32 +81,31 @@ export class Replay {
     });
   }
 
+  /** Replays the logs, unless they are to be carried over. `fillCarried` must then be called. */
   async run(history: LogHistory): Promise<void> {
-    const batches = history.logs.flatMap(({ records }) => records.filter(isBatch));
+    const batches = orderedBatches(history);
+    const last = batches.at(-1);
+    if (last !== undefined) this.#lastSequence = Math.max(this.#lastSequence, last.firstSequence + last.count - 1);
+    this.records = batches.length;
+    this.entries = batches.reduce((sum, { count }) => sum + count, 0);
     const bytes = batches.reduce((sum, batch) => sum + this.#memtableBytesMax(batch), 0);
     if (this.#shouldCarry(batches, bytes)) {
       this.carried = batches;
-      this.#memtable = new Memtable(this.arenas.take(bytes + EMPTY_ARENA_BYTES));
-      this.#memtable.expectKeys(batches.reduce((sum, { count }) => sum + count, 0));
+      this.memtables.push(new Memtable(this.arenas.take(bytes + EMPTY_ARENA_BYTES)));
+      return;
     }
-    let before = 0;
-    let pausedAt = 0;
-    for (const log of history.logs) {
-      for (const record of log.records) {
-        if (!isBatch(record)) continue;
-        if (record.firstSequence <= before) {
-          const where = { file: log.file, offset: record.offset, kind: 'wal-order' };
-          throw new LsmError('LSM_CORRUPTION', `${log.file}: sequence numbers go back at ${record.offset}`, where);
-        }
-        before = record.firstSequence + record.count - 1;
-        if (this.carried.length === 0) await this.#makeSpace(this.#memtableBytesMax(record));
-        this.#replay(this.#memtable as Memtable, record);
-        if (this.entries < pausedAt + ENTRIES_PER_TURN) continue;
-        pausedAt = this.entries;
-        await nextTurn(this.#dependencies.timers);
-      }
+    for (const batch of batches) {
+      await this.#makeSpace(this.#memtableBytesMax(batch));
+      if (this.#replay(this.#memtable as Memtable, batch)) await nextTurn(this.#dependencies.timers);
     }
     await this.#flush();
+  }
+
+  /** Fills the memtable of the carried batches. The caller can meanwhile sync their copies. */
+  async fillCarried(): Promise<void> {
+    const memtable = this.memtables[0] as Memtable;
+    memtable.expectKeys(this.entries);
+    for (const batch of this.carried) if (this.#replay(memtable, batch)) await nextTurn(this.#dependencies.timers);
   }
 
   stateAfter(history: LogHistory): EngineState {
@@ -134,7 +134,8 @@ export class Replay {
     this.#memtable ??= new Memtable(this.arenas.take(bytes + EMPTY_ARENA_BYTES));
   }
 
-  #replay(memtable: Memtable, { payload, firstSequence, count }: LogRecord): void {
+  /** Returns true if the event loop is due for a turn. */
+  #replay(memtable: Memtable, { payload, firstSequence, count }: LogRecord): boolean {
     const reader = this.#reader.reset(payload);
     let sequence = firstSequence;
     for (; reader.next(); sequence++) memtable.add(payload, reader.key, reader.value, sequence, reader.kind);
@@ -143,16 +144,17 @@ export class Replay {
         kind: 'batch',
       });
     }
-    this.#lastSequence = Math.max(this.#lastSequence, sequence - 1);
-    this.records++;
-    this.entries += count;
+    this.#entriesInTurn += count;
+    if (this.#entriesInTurn < ENTRIES_PER_TURN) return false;
+    this.#entriesInTurn = 0;
+    return true;
   }
 
   async #flush(): Promise<void> {
     const memtable = this.#memtable;
     if (memtable === undefined) return;
     this.#memtable = undefined;
-    if (this.#dependencies.options.readOnly || this.carried.length > 0) {
+    if (this.#dependencies.options.readOnly) {
       this.memtables.push(memtable);
       return;
     }
@@ -169,4 +171,21 @@ export class Replay {
     this.#state = applyEdit(this.#state, { added, blobsAdded: result.blobs ?? [] });
     this.arenas.give(memtable.arena);
   }
+}
+
+/** Throws LSM_CORRUPTION (`wal-order`) unless their sequences ascend. */
+function orderedBatches({ logs }: LogHistory): LogRecord[] {
+  const batches: LogRecord[] = [];
+  let before = 0;
+  for (const { file, records } of logs) {
+    for (const batch of records.filter(isBatch)) {
+      if (batch.firstSequence <= before) {
+        const where = { file, offset: batch.offset, kind: 'wal-order' };
+        throw new LsmError('LSM_CORRUPTION', `${file}: sequence numbers go back at ${batch.offset}`, where);
+      }
+      before = batch.firstSequence + batch.count - 1;
+      batches.push(batch);
+    }
+  }
+  return batches;
 }

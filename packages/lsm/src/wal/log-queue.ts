@@ -15,6 +15,7 @@ import type { Done, File, FileSystem } from '../file-system/file-system.ts';
 import type { FileRemover } from '../file-system/file-remover.ts';
 import type { Health } from '../health.ts';
 import type { Durability } from '../options.ts';
+import { called, problemOf } from '../promises.ts';
 import type { TimerHandle, Timers } from '../runtime/timers.ts';
 import type { LogState } from '../version/version-edit.ts';
 import type { WriteStall } from '../writes/write-stall.ts';
@@ -125,9 +126,12 @@ export class LogQueue {
 
   /**
    * Copies replayed batches into the first log, and syncs it. No marker follows: until the MANIFEST lists this log, a record
-   * of its sync would vouch for the old logs too (log-history.ts). Throws what the disk throws.
+   * of its sync would vouch for the old logs too (log-history.ts).
+   *
+   * `replay` runs during the sync. If it refuses the batches, the log is removed. Rejects with the error of `replay` or
+   * of the disk.
    */
-  carry(batches: readonly LogRecord[], done: Done): void {
+  async carry(batches: readonly LogRecord[], replay: () => Promise<void>): Promise<void> {
     const writer = this.#current;
     for (const { payload, firstSequence, count } of batches) {
       writer.appendBatch(payload, firstSequence, count);
@@ -135,7 +139,13 @@ export class LogQueue {
       if (writer.groupLength > GROUP_BYTES_MAX) writer.writeGroup();
     }
     writer.writeGroup();
-    writer.sync(done);
+    const [unsynced, refusal] = await Promise.all([
+      problemOf(() => called((done) => writer.sync(done))),
+      problemOf(replay),
+    ]);
+    if (refusal !== undefined)
+      this.#dependencies.remover.removeNow(logFileName(writer.logNumber), () => writer.close());
+    if ((refusal ?? unsynced) !== undefined) throw refusal ?? unsynced;
   }
 
   /** Calls `done` once all that was appended is as durable as asked. */

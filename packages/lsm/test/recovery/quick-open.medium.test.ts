@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Engine } from '../../src/engine.ts';
+import { type Engine, partsOf } from '../../src/engine.ts';
 import { TABLES_OPENED_MAX } from '../../src/recovery/recovery.ts';
 import { CARRIED_BYTES_MIN } from '../../src/recovery/replay.ts';
 import { WriteBatch } from '../../src/writes/write-batch.ts';
@@ -61,6 +61,23 @@ test.each(['drop-all', 'keep-all', 'random'] as const)(
     }
   },
 );
+
+test('an open that refuses a batch of those logs leaves the directory as it was', async () => {
+  const machine = new Machine();
+  const engine = await machine.open();
+  const batch = new WriteBatch().put('key', Buffer.alloc(CARRIED_BYTES_MIN));
+  const { promise, resolve } = Promise.withResolvers<unknown>();
+  // The kind of the entry, as a later release might write it.
+  batch.payload()[0] = 99;
+  partsOf(engine).logs.append(batch.payload(), 1, 1);
+  partsOf(engine).logs.wait('sync', resolve);
+  await promise;
+  machine.crash('keep-all');
+  const names = () => machine.disk.readdir(DIRECTORY).filter((name) => name !== 'LOCK');
+  const before = names();
+  await expect(machine.open()).rejects.toMatchObject({ code: 'LSM_INCOMPATIBLE_FORMAT' });
+  expect(names()).toEqual(before);
+});
 
 test('the logs are served, whichever write of that open finds the disk full', async () => {
   const { disk } = await killed();
