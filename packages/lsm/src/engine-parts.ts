@@ -340,7 +340,7 @@ function readersOnly({ directory, dependencies, lock, health }: Base, { state, m
 
 async function startWriters(
   { directory, dependencies, options, lock, tables, health, features }: Base,
-  { state, carried, report }: Recovered,
+  { state, carried, fillCarried, report }: Recovered,
 ): Promise<Writers> {
   const { fileSystem, timers } = dependencies;
   const stall = new WriteStall(timers);
@@ -358,7 +358,7 @@ async function startWriters(
     const { syncIntervalMs } = options;
     const queue = { fileSystem, directory, timers, health, stall, remover, syncIntervalMs };
     logs = new LogQueue(queue, versions.newFileNumber());
-    if (carried.length > 0) await called((done) => logs?.carry(carried, done));
+    if (carried.length > 0) await logs.carry(carried, fillCarried);
     await applied(versions, { lastSequence: state.lastSequence, logs: logs.liveLogs(0) });
     return { health, stall, remover, versions, logs };
   } catch (error) {
@@ -424,7 +424,8 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
     logs.abandon(error);
     patientWrites.refuse(error);
   });
-  background.poke();
+  // The first job starts the worker thread, which the first read should not wait for.
+  timers.defer(() => background.poke());
   const made = { tree, snapshots, reads, writes, patientWrites, background, rows, events, leaks, space };
   return { ...base, ...writers, ...made, recovery: report };
 }
