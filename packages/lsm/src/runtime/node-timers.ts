@@ -1,4 +1,5 @@
 /** The real clock and timers. */
+import { Socket } from 'node:net';
 import type { TimerHandle, Timers } from './timers.ts';
 
 const RESOLVED = Promise.resolve();
@@ -13,7 +14,10 @@ let refusedUntilMs = 0;
 function mayBlock(): boolean {
   const nowMs = performance.now();
   if (nowMs < refusedUntilMs) return false;
-  if (process.getActiveResourcesInfo().every((kind) => LOCAL_RESOURCES.has(kind))) return true;
+  // Output that goes to a pipe is listed like a Unix socket.
+  const outputs = [process.stdout, process.stderr].filter((stream) => stream instanceof Socket && !stream.isTTY);
+  const others = process.getActiveResourcesInfo().filter((kind) => !LOCAL_RESOURCES.has(kind));
+  if (others.length <= outputs.length && others.every((kind) => kind === 'PipeWrap')) return true;
   refusedUntilMs = nowMs + REFUSAL_MS;
   return false;
 }
