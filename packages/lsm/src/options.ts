@@ -105,8 +105,9 @@ export interface EngineOptions {
    */
   readonly level0CompactionTables?: number;
   /**
-   * Level-0 tables at which the write delay is `writeDelayMaxMs`; it grows smoothly from `level0CompactionTables` × 2 on, and goes on growing
-   * behind the bound. At four times as many, flushes wait for the compaction that runs.
+   * Level-0 tables at which the write delay is `writeDelayMaxMs`; it grows smoothly from a quarter of this on, or
+   * from `level0CompactionTables` × 2 if that is more, and goes on growing beyond the bound. At four times as many,
+   * flushes wait for the compaction that runs. With a memory budget, the default is 64.
    * @default 32
    */
   readonly level0TablesMax?: number;
@@ -364,6 +365,8 @@ const MEMTABLE_BYTES_MAX = 192 * 1024 * 1024;
  * written hardly faster with more, but large values fill a memtable within milliseconds.
  */
 const SMALL_ENTRIES_BYTES_MIN = 8 * 1024 * 1024;
+/** Such memtables make small tables, so a burst of writes needs many of them in level 0. */
+const LEVEL0_TABLES_MAX = 64;
 const MEMORY_BYTES_MIN = 8 * 1024 * 1024;
 const DEFAULT_MEMORY = { share: 1 / 16, bytesMin: 96 * 1024 * 1024, bytesMax: 384 * 1024 * 1024 };
 /** The worker thread, and buffers that the garbage collector has not freed yet. */
@@ -396,5 +399,5 @@ function memoryShares(memoryBytes: number): EngineOptions | undefined {
     rowCacheSizeBytes,
     openTablesSizeBytes: tablesAndRowsBytes - rowCacheSizeBytes,
   };
-  return { ...memtables, sealedMemtablesMax: MEMTABLES - 1, ...caches };
+  return { ...memtables, sealedMemtablesMax: MEMTABLES - 1, level0TablesMax: LEVEL0_TABLES_MAX, ...caches };
 }

@@ -58,6 +58,13 @@ describe('options', () => {
     expect(resolveOptions({ memtableSizeBytes: 2 ** 26, level1SizeBytes: 5000 }).level1SizeBytes).toBe(5000);
   });
 
+  it('delay no write for a burst that leaves 16 small tables in level 0', () => {
+    const options = resolveOptions({}, 2 ** 36);
+    const isDelayed = (level0Tables: number) =>
+      writeDelayMs(options, { level0Tables, sealedMemtables: 0, debtBytes: 0 }) > 0;
+    expect([16, 17].map(isDelayed)).toEqual([false, true]);
+  });
+
   it('name a codec for each level', () => {
     expect([0, 1, 6].map((level) => codecOfLevel(['none', 'zstd'], level))).toEqual(['none', 'zstd', 'zstd']);
     expect(codecOfLevel('snappy', 3)).toBe('snappy');

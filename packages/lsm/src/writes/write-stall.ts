@@ -25,12 +25,7 @@ export const LEVEL0_OVERDRAFT = 4;
 
 /** The delay in ms: 0 without pressure, `writeDelayMaxMs` at a bound, and more where level 0 is beyond its own. */
 export function writeDelayMs(options: ResolvedOptions, pressure: WritePressure): number {
-  const level0 = share(
-    pressure.level0Tables,
-    options.level0CompactionTables * 2,
-    options.level0TablesMax,
-    LEVEL0_OVERDRAFT,
-  );
+  const level0 = share(pressure.level0Tables, level0Soft(options), options.level0TablesMax, LEVEL0_OVERDRAFT);
   const sealed = share(pressure.sealedMemtables, sealedSoft(options.sealedMemtablesMax), options.sealedMemtablesMax);
   const debt = share(pressure.debtBytes, options.level1SizeBytes * DEBT_SOFT, options.level1SizeBytes * DEBT_HARD);
   const worst = Math.max(level0, sealed, debt);
@@ -40,9 +35,14 @@ export function writeDelayMs(options: ResolvedOptions, pressure: WritePressure):
 /** 0 while compaction keeps up, and 1 where the delay begins. */
 export function compactionBacklog(options: ResolvedOptions, { level0Tables, debtBytes }: WritePressure): number {
   return Math.max(
-    share(level0Tables, options.level0CompactionTables, options.level0CompactionTables * 2),
+    share(level0Tables, options.level0CompactionTables, level0Soft(options)),
     share(debtBytes, 0, options.level1SizeBytes * DEBT_SOFT),
   );
+}
+
+/** The level-0 tables at which the delay begins. */
+function level0Soft({ level0CompactionTables, level0TablesMax }: ResolvedOptions): number {
+  return Math.max(level0CompactionTables * 2, level0TablesMax / 4);
 }
 
 /**
