@@ -50,9 +50,10 @@ import type { TreeView } from './reads/tree.ts';
 import { WorkerRunner } from './task-runner/worker-runner.ts';
 import { WriteBatch } from './writes/write-batch.ts';
 import { copyOf } from './encoding/copy-bytes.ts';
-import { COLD_READ, NOT_LOADED } from './reads/cold-read.ts';
+import { NOT_LOADED } from './reads/cold-read.ts';
 import { prefetchOf } from './reads/prefetch.ts';
-import { NO_WAIT, PLAIN, ReadMode, TRY } from './reads/read-mode.ts';
+import type { IndependentReads } from './reads/overlapped-reads.ts';
+import { PLAIN, ReadMode, TRY } from './reads/read-mode.ts';
 
 export interface ReadOptions {
   /** The snapshot to read from. @default the newest state */
@@ -189,13 +190,9 @@ export class Engine implements AsyncDisposable {
   get(key: Data, options: ReadOptions & TextOptions): Promise<string | undefined>;
   get(key: Data, options?: ReadOptions): Promise<Buffer | undefined>;
   async get(key: Data, options?: ReadOptions): Promise<Buffer | string | undefined> {
-    try {
-      return this.#read(keyBytesOf(key), options, NO_WAIT);
-    } catch (error) {
-      if (error !== COLD_READ) throw error;
-    }
+    const value = this.#parts.overlapped.tryOne(() => this.#read(keyBytesOf(key), options, TRY));
     // Use `then`, because an `await` in this function would also slow down the reads that need no disk access.
-    return this.#getEach([key], options).then(([value]) => value);
+    return value === NOT_LOADED ? this.#getEach([key], options, true).then(([loaded]) => loaded) : value;
   }
 
   /** Like `get`, but synchronous. Reads the disk if it must. */
@@ -215,7 +212,7 @@ export class Engine implements AsyncDisposable {
     checkCallOptions('read', options);
     health.assertReadable();
     const value = reads.get(userKey, sequenceOf(options?.snapshot, this.#parts), undefined, mode) as Buffer | undefined;
-    return options !== undefined && wantsText(options) ? value?.toString() : value;
+    return options !== undefined && wantsText(options) && value !== NOT_LOADED ? value?.toString() : value;
   }
 
   /** Whether `key` has a value. Cheaper than `get`: nothing is copied. Rejects as `get`. */
@@ -240,13 +237,18 @@ export class Engine implements AsyncDisposable {
     return values;
   }
 
-  #getEach(keys: readonly Data[], options: ReadOptions | undefined): Promise<(Buffer | string | undefined)[]> {
+  #getEach(
+    keys: readonly Data[],
+    options: ReadOptions | undefined,
+    isTried = false,
+  ): Promise<(Buffer | string | undefined)[]> {
     const { reads } = this.#parts;
     const isText = wantsText(options ?? null);
-    return this.#readEach(keys, options, (key, sequence, view) => {
+    const read = (key: Buffer, sequence: number, view: TreeView | undefined): Buffer | string | undefined => {
       const value = reads.get(key, sequence, view, TRY) as Buffer | undefined;
       return isText && value !== NOT_LOADED ? value?.toString() : value;
-    });
+    };
+    return this.#readEach(keys, options, read, isTried);
   }
 
   /**
@@ -257,6 +259,7 @@ export class Engine implements AsyncDisposable {
     keys: readonly Data[],
     options: ReadOptions | undefined,
     read: (key: Buffer, sequence: number, view: TreeView | undefined) => T,
+    isTried = false,
   ): Promise<T[]> {
     const { health, tree, overlapped } = this.#parts;
     let userKeys = Array.from(keys, keyBytesOf);
@@ -266,7 +269,7 @@ export class Engine implements AsyncDisposable {
     const results = new Array<T>(userKeys.length);
     const { promise, resolve, reject } = Promise.withResolvers<T[]>();
     let view: TreeView | undefined;
-    const isDone = overlapped.run({
+    const reads: IndependentReads = {
       count: userKeys.length,
       read: (index) => (results[index] = read(userKeys[index] as Buffer, sequence, view)) !== NOT_LOADED,
       done: (error) => {
@@ -274,8 +277,8 @@ export class Engine implements AsyncDisposable {
         if (error === undefined) resolve(results);
         else reject(error);
       },
-    });
-    if (!isDone) [view, userKeys] = [tree.view(sequence), userKeys.map(copyOf)];
+    };
+    if (!overlapped.run(reads, isTried)) [view, userKeys] = [tree.view(sequence), userKeys.map(copyOf)];
     return promise;
   }
 

@@ -4,7 +4,7 @@
  *   run each read ─► those that would wait are set aside ─► their pages arrive ─► run those again … ─► done
  */
 import { Buffer } from 'node:buffer';
-import { COLD_READ } from './cold-read.ts';
+import { COLD_READ, NOT_LOADED } from './cold-read.ts';
 import type { Extent, PageLoader, ReadObserver } from './page-loader.ts';
 
 /** In the last round, reads wait on the main thread. So they end, however often their pages are evicted. */
@@ -45,14 +45,33 @@ export class OverlappedReads implements ReadObserver {
     this.#loader = loader;
   }
 
-  /** Returns true if `done` has been called within this call, because no read had to wait. */
-  run(reads: IndependentReads): boolean {
-    const left = this.#round(reads, undefined, this);
+  /**
+   * Returns true if `done` has been called within this call, because no read had to wait. `isTried`: there is one read,
+   * and `tryOne` has just returned NOT_LOADED for it.
+   */
+  run(reads: IndependentReads, isTried = false): boolean {
+    const left = isTried ? [0] : this.#round(reads, undefined, this);
     if (left === undefined) return true;
     const waiting = { reads, waited: left, left, rounds: 1 };
     this.#waiting.add(waiting);
     this.#load(waiting);
     return !this.#waiting.has(waiting);
+  }
+
+  /** The first round of a lone read, which costs less than `run` if the read need not wait. */
+  tryOne<Value>(read: () => Value): Value | typeof NOT_LOADED {
+    const outer = this.#loader.observer;
+    this.#missing = undefined;
+    this.#readsLeft = 1;
+    this.#loader.observer = this;
+    try {
+      return read();
+    } catch (error) {
+      if (error === COLD_READ) return NOT_LOADED;
+      throw error;
+    } finally {
+      this.#loader.observer = outer;
+    }
   }
 
   /** Runs all waiting reads now, on the main thread. */

@@ -2,7 +2,7 @@
  * Waits until parts of files are in the operating system's page cache. It discards the bytes, so a long range does not
  * flush the block cache. No answer depends on it: the read that follows checks the bytes, and reports any problem.
  *
- *   a try starts the read in the kernel ─► the next turn tries again ─► a thread waits for it
+ *   a try starts the read in the kernel ─► the next few turns try again ─► a thread waits for it
  *
  * The reads overlap in the kernel. Threads wait only for the oldest few, and whenever one returns, the others are tried
  * again in their order.
@@ -15,7 +15,9 @@ import type { ReadCounters } from '../sstable/read-counters.ts';
 
 const PIECE_BYTES_MAX = 1024 * 1024;
 /** Each may hold a descriptor. */
-export const THREADS_MAX = 4;
+const THREADS_MAX = 4;
+/** An SSD answers within about this time, which is less than the trip through the thread pool costs. */
+const POLLING = { ms: 0.1, turns: 24 };
 /** A load that takes longer is reported as slow. */
 const SLOW_MS = 1;
 
@@ -52,6 +54,8 @@ export interface PageLoaderDependencies {
 }
 
 interface Load {
+  readonly startedMs: number;
+  readonly pollsBefore: number;
   piecesLeft: number;
   isReadable: boolean;
   readonly done: (isReadable: boolean) => void;
@@ -80,6 +84,7 @@ export class PageLoader {
   /** Oldest first. */
   #queue: Piece[] = [];
   #threads = 0;
+  #polls = 0;
   #isPollDue = false;
   /** The unfinished loads that have an `onSlow`, and are not watched by the timer yet. */
   #unwatched = new Set<Load>();
@@ -94,7 +99,8 @@ export class PageLoader {
    * is called first if the disk takes more than about a millisecond.
    */
   load(extents: readonly Extent[], done: Load['done'], onSlow?: () => void): void {
-    const load: Load = { piecesLeft: 0, isReadable: true, done, onSlow };
+    const startedMs = this.#deps.timers.monotonicMs();
+    const load: Load = { startedMs, pollsBefore: this.#polls, piecesLeft: 0, isReadable: true, done, onSlow };
     for (const extent of extents) {
       const until = Math.min(extent.until, extent.table.sizeBytes);
       for (let position = Math.max(0, extent.from); position < until; position += PIECE_BYTES_MAX) {
@@ -119,16 +125,24 @@ export class PageLoader {
     this.#isPollDue = false;
     const arrived: Piece[] = [];
     let taken = 0;
+    this.#polls++;
     for (const piece of this.#queue) {
       if (this.#try(piece)) arrived.push(piece);
-      else if (this.#threads < THREADS_MAX) this.#waitInThread(piece);
-      else break;
+      else if (this.#threads >= THREADS_MAX) break;
+      else if (this.#isYoung(piece.load)) {
+        this.#pollSoon();
+        break;
+      } else this.#waitInThread(piece);
       taken++;
     }
     this.#queue = this.#queue.slice(taken);
     for (const { load } of arrived) this.#count(load);
     if (this.#threads > 0) this.#watch();
   };
+
+  #isYoung({ pollsBefore, startedMs }: Load): boolean {
+    return this.#polls - pollsBefore < POLLING.turns && this.#deps.timers.monotonicMs() - startedMs < POLLING.ms;
+  }
 
   /** Returns false if the piece is still on its way from the disk. */
   #try(piece: Piece): boolean {

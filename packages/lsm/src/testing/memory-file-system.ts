@@ -61,6 +61,7 @@ export class MemoryFileSystem implements FileSystem {
   readonly #deferAsync: MemoryFileSystemOptions['deferAsync'];
   #directories = new Map<string, MemoryDirectory>();
   readonly #dirty = new Set<MemoryInode>();
+  readonly #loading = new Set<string>();
   readonly #locks = new Map<string, string>();
   readonly #disk: Disk;
   #syncFaults: SyncFault[] = [];
@@ -289,12 +290,22 @@ export class MemoryFileSystem implements FileSystem {
         return system.#crashes;
       },
       fault: (operation, path, bytes) => this.#fault(operation, path, bytes),
-      wouldWait: () => this.wouldWait?.() === true,
+      wouldWait: (path, position) => this.wouldWait !== undefined && this.#isLoading(path, position),
       complete: (call, completion) => this.#complete(call, completion),
       takeSyncFault: (path) => this.#takeSyncFault(path),
       changed: (inode) => void (inode.isDirty ? this.#dirty.add(inode) : this.#dirty.delete(inode)),
       handleClosed: () => void this.#openFiles--,
     };
+  }
+
+  /** A try that would wait starts a read. Tries of the same bytes fail until that has ended. */
+  #isLoading(path: string, position: number): boolean {
+    const name = `${this.#crashes} ${path} ${position}`;
+    if (this.#loading.has(name)) return true;
+    if (!this.wouldWait?.()) return false;
+    this.#loading.add(name);
+    this.#complete({ operation: 'read', path }, () => this.#loading.delete(name));
+    return true;
   }
 
   #complete(call: FileCall, completion: () => void): void {

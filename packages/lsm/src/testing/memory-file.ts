@@ -46,7 +46,7 @@ export interface Disk {
   readonly crashes: number;
   /** Asks the fault hook; an error is to be thrown or given to `done`. */
   fault(operation: FileOperation, path: string, bytes?: number): Error | undefined;
-  wouldWait(): boolean;
+  wouldWait(path: string, position: number): boolean;
   /** Runs `completion` later, unless the disk crashes first. */
   complete(call: FileCall, completion: () => void): void;
   takeSyncFault(path: string): { readonly dropPages: boolean } | undefined;
@@ -86,7 +86,7 @@ export class MemoryFile implements File {
   }
 
   tryRead(target: Uint8Array, position: number): number | undefined {
-    return !this.#closed && this.#disk.wouldWait() ? undefined : this.read(target, position);
+    return !this.#closed && this.#disk.wouldWait(this.#path, position) ? undefined : this.read(target, position);
   }
 
   readAsync(target: Uint8Array, position: number, done: (error: Error | undefined, bytesRead: number) => void): void {

@@ -31,7 +31,7 @@ class SlowDisk extends Machine {
   }
 
   async release(): Promise<void> {
-    for (await turns(4); this.held.length > 0; await turns(4)) for (const done of this.held.splice(0)) done();
+    for (await turns(30); this.held.length > 0; await turns(30)) for (const done of this.held.splice(0)) done();
   }
 
   get tables(): string[] {
@@ -151,7 +151,7 @@ test('a read ends although its pages are evicted as soon as they arrive', async 
   const machine = new SlowDisk();
   await using engine = await machine.filled();
   const read = engine.get(KEYS[7], TEXT);
-  for (await turns(4); machine.held.length > 0; await turns(4))
+  for (await turns(30); machine.held.length > 0; await turns(30))
     for (const done of machine.held.splice(0)) {
       done();
       machine.reads.drop();
