@@ -25,6 +25,8 @@ const NEAR_MARGIN = { from: 1.04, growth: 1 / 40 };
  * one then waits for twice as much growth as the one before, up to `growthMax`.
  */
 const IN_VAIN = { collections: 2, growthMax: 1 / 8 };
+/** From this share of the budget on, the cache shrinks before a collection shows how much of the memory is garbage. */
+const CACHE_GIVES_WAY = 0.93;
 /** A collection of last resort takes several times as long, so the heap must have shrunk by much. */
 const LAST_RESORT = { from: 0.9, shrinkage: 1 / 10 };
 
@@ -93,7 +95,7 @@ export class NodeGarbage {
     const growth = Math.min(IN_VAIN.growthMax, usualGrowth * backoff);
     const [outside, inside] = [this.#outsideHeap.to(resident - heap), this.#heap.to(heap)];
     const isFull = outside + (countsHeap || isNearMargin ? inside : 0) >= growth * budget && resident >= from * budget;
-    if (isFull && resident >= budget) cache?.shrink(resident);
+    if (isFull && resident >= CACHE_GIVES_WAY * budget) cache?.shrink(resident);
     if (isFull) globalThis.gc();
     else if (this.#youngBuffers.to(buffers) < YOUNG.growth * budget) return;
     // After a full collection, this one waits for the thread that frees the buffers. It is late on a busy machine.
