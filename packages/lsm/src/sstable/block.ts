@@ -132,7 +132,7 @@ export function restartOf(block: Block, entryAt: number): number {
 /** A result of `findInBlock`: the sought key has no more entries, so later blocks need not be read. */
 export const FIND_ENDED = 0;
 /** A result of `findInBlock`: the lookup has its answer and needs no older entry. */
-export const FIND_DONE = 1;
+const FIND_DONE = 1;
 /** A result of `findInBlock`: the block ended, and the next block may have entries of the sought key. */
 export const FIND_CONTINUES = 2;
 export type FindResult = 0 | 1 | 2;

@@ -158,7 +158,7 @@ export class TableReader implements BlockSource {
     for (cursor.seek(seekKey); cursor.valid; cursor.next()) {
       const result = this.#findAt(cursor, seekKey, lookup);
       counters.bytesCopied += lookup.value?.length ?? 0;
-      if (result !== FIND_CONTINUES) return result === 1;
+      if (result !== FIND_CONTINUES) return result !== FIND_ENDED;
     }
     return false;
   }

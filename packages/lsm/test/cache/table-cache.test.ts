@@ -1,4 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { MemoryFileSystem } from '../../src/testing/memory-file-system.ts';
+import { InlineRunner } from '../../src/task-runner/inline-runner.ts';
+import { nodeTimers } from '../../src/runtime/node-timers.ts';
+import { Engine } from '../../src/engine.ts';
+import { BlockCache } from '../../src/cache/block-cache.ts';
 import { openTablesOf, TableCache } from '../../src/cache/table-cache.ts';
 import { tableFileName } from '../../src/file-system/file-names.ts';
 import { createReadCounters } from '../../src/sstable/read-counters.ts';
@@ -91,4 +96,18 @@ describe('the table cache', () => {
     cache.remove(1);
     expect(disk.openFiles).toBe(0);
   });
+});
+
+test('engines that share their caches keep to one limit, and each reads its own values', async () => {
+  const caches = { blocks: new BlockCache(2 ** 20), openTables: openTablesOf(3) };
+  const fileSystem = new MemoryFileSystem({ deferAsync: (completion) => void setImmediate(completion) });
+  const dependencies = { fileSystem, caches, tasks: new InlineRunner({ fileSystem, timers: nodeTimers }) };
+  const engines = await Promise.all(['/a', '/b'].map((path) => Engine.open(path, {}, dependencies)));
+  const textFor = (at) => `${at}`.repeat(2000);
+  for (const [at, engine] of engines.entries()) await engine.put('key', textFor(at)).then(() => engine.flush());
+  for (let round = 0; round < 4; round++)
+    for (const [at, engine] of engines.entries()) expect(String(engine.getSync('key'))).toBe(textFor(at));
+  expect(caches.openTables.count).toBe(3);
+  for (const engine of engines) await engine.close();
+  expect([caches.openTables.count, caches.blocks.weight]).toEqual([0, 0]);
 });

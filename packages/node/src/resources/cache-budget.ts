@@ -8,7 +8,7 @@ import type { NodeConfig } from '../settings/config.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
 
 /** The caches grow until the process takes this share of its budget. Full garbage collections begin a little above. */
-const RESIDENT_SHARE = 0.83;
+const RESIDENT_SHARE = 0.8;
 
 interface Elastic {
   readonly cache: { readonly capacity: number; readonly weight: number; resize(bytes: number): void };

@@ -15,9 +15,10 @@ import type { Timers } from '../runtime/runtime.ts';
  * - `arguments`: large commands of this node's clients, from their first bytes until their reply.
  * - `forwarded`: large requests that other nodes have sent, until they have run.
  * - `changes`: the changes, messages and replies of transactions, until they are stored and delivered.
+ * - `gathered`: the values that an MGET has read so far, from many slots.
  * - `replies`: what this node's clients have yet to read.
  */
-export const STAGES = ['buffered', 'arguments', 'forwarded', 'changes', 'replies'] as const;
+export const STAGES = ['buffered', 'arguments', 'forwarded', 'changes', 'gathered', 'replies'] as const;
 export type Stage = (typeof STAGES)[number];
 
 /** A request that holds less never waits for the account. The limits on running commands bound all of them together. */
@@ -27,7 +28,7 @@ export const SMALL_REQUEST_BYTES = 1024 * 1024;
 const LATER_COPIES = 5;
 
 function byStage<Value>(make: () => Value): Record<Stage, Value> {
-  return { buffered: make(), arguments: make(), forwarded: make(), changes: make(), replies: make() };
+  return { buffered: make(), arguments: make(), forwarded: make(), changes: make(), gathered: make(), replies: make() };
 }
 
 export class MemoryAccount {

@@ -6,6 +6,8 @@ import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
 import type { Keyspace } from '@kvd/replication';
 import { slotIn } from '../../../cluster/databases/database-layout.ts';
 import { type Call, derivedCall, type DatabaseServices } from '../../../database/database.ts';
+import { SMALL_REQUEST_BYTES } from '../../../resources/memory-account.ts';
+import type { GatheredValues } from './gathered-values.ts';
 import { type Round, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';
 
@@ -27,9 +29,10 @@ export interface BySlot {
   /** Takes the reply of a group; `positions` are those of its keys among all keys. May return an error. */
   readonly take: (reply: RespValue, positions: readonly number[]) => RespValue | undefined;
   readonly result: () => RespValue;
+  readonly gathered?: GatheredValues;
 }
 
-export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, result }: BySlot): void {
+export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, result, gathered }: BySlot): void {
   const { args, services } = call;
   const keyAt = (position: number): Buffer => args[1 + position * width] as Buffer;
   const runFrom = (group: readonly number[], from: number, hadEffect: boolean, settled: Settled<boolean>): void => {
@@ -53,8 +56,14 @@ export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, 
     scatter<boolean>(
       services.scheduler,
       groups.length,
-      (i, settled) => runFrom(groups[i] as number[], 0, false, settled),
-      (_, failed) => call.reply(failed ?? result()),
+      (i, settled) =>
+        gathered === undefined || gathered.bytes <= SMALL_REQUEST_BYTES
+          ? runFrom(groups[i] as number[], 0, false, settled)
+          : gathered.whenReserved(runFrom.bind(undefined, groups[i] as number[], 0, false, settled)),
+      (_, failed) => {
+        gathered?.release();
+        call.reply(failed ?? result());
+      },
       // Repeating a group of several commands would take the first replies twice.
       { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX), bytes },
     ),

@@ -10,15 +10,17 @@ import { readAtEntry } from '../at-entry.ts';
 import { consistencyOf, OUTLINE, operate, readBytes, readOutline, sizeProblem } from '../key-requests.ts';
 import { RecordView } from '../record-view.ts';
 import { type WriteOne, writeAtomically } from './atomic-writes.ts';
+import { GatheredValues } from './gathered-values.ts';
 import { type BySlot, replaceBySlot, runBySlot, summed } from './by-slot.ts';
 
 export function mgetBySlot(call: Call): void {
   const values = new Array<RespValue>(call.args.length - 1);
-  let bytes = 0;
+  const gathered = new GatheredValues(call.services.memory, values.length);
   const takeValue = (value: Uint8Array | null, position: number): RespValue | undefined => {
     values[position] = value;
-    bytes += value?.length ?? 0;
-    return bytes > REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : undefined;
+    gathered.count++;
+    gathered.bytes += value?.length ?? 0;
+    return gathered.bytes > REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : undefined;
   };
   const take = (reply: RespValue, positions: readonly number[]): RespValue | undefined =>
     (reply as (Uint8Array | null)[]).map((value, i) => takeValue(value, positions[i] as number)).at(-1);
@@ -39,7 +41,7 @@ export function mgetBySlot(call: Call): void {
       return replyOfError(error);
     }
   };
-  runBySlot(call, { width: 1, isWrite: false, runGroup, runKey, take, result: () => values });
+  runBySlot(call, { width: 1, isWrite: false, runGroup, runKey, take, result: () => values, gathered });
 }
 
 const setOne: WriteOne = (call, consistency, at, settled, round) => {
