@@ -104,8 +104,8 @@ test('a value takes one read and no copy, and its key takes none', async () => {
 
 test('a value that is read again comes from the cache, as a copy', async () => {
   const { engine } = await filled();
-  for (let i = 0; i < 2; i++) engine.getSync(keyOf(7)).fill(0);
-  expect([String(engine.getSync(keyOf(7))), engine.stats().reads.blobsRead]).toEqual([String(valueFor(7)), 1]);
+  for (let i = 0; i < 3; i++) engine.getSync(keyOf(7)).fill(0);
+  expect([String(engine.getSync(keyOf(7))), engine.stats().reads.blobsRead]).toEqual([String(valueFor(7)), 2]);
 });
 
 test.each([

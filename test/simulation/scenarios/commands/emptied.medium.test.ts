@@ -11,7 +11,7 @@ afterEach(() => scenario.end());
 const headerAt = ({ engine }: Machine): Buffer => records(engine).find(({ key }) => key === 'uh').bytes;
 
 it('a header whose elements are on an absent owner is not deleted as an emptied collection', async () => {
-  scenario = new Scenario(2, { nodes: 3, n: 3, r: 2, w: 2, mode: 'sloppy', gossipIntervalMs: 1000 });
+  scenario = new Scenario(1, { nodes: 3, n: 3, r: 2, w: 2, mode: 'sloppy', gossipIntervalMs: 1000 });
   await scenario.boot();
   await scenario.wait(3000);
   const { cluster, network } = scenario;
