@@ -11,6 +11,7 @@ import { HIDDEN_SHARE } from '../compaction/picking/overwrite-picker.ts';
 import { sizeOf } from '../compaction/picking/picker.ts';
 import { KIND_BLOB_REFERENCE, kindAt, sequenceAt, userKeyOf } from '../encoding/internal-key.ts';
 import type { EngineParts } from '../engine-parts.ts';
+import { called } from '../promises.ts';
 import type { TimerHandle } from '../runtime/timers.ts';
 import type { TableMeta, Version } from '../version/version.ts';
 import { decodeReference } from './blob-format.ts';
@@ -29,6 +30,17 @@ interface Probe {
   readonly key: Buffer;
   readonly sequence: number;
   readonly id: number;
+}
+
+/** The sampling of one table, between two of its steps. */
+interface Sample {
+  readonly table: TableMeta;
+  readonly count: number;
+  probes: readonly Probe[];
+  /** The blob bytes of the entries that it has passed. */
+  bytes: number;
+  /** The internal key at which it goes on; undefined at the end. */
+  next: Buffer | undefined;
 }
 
 export interface IdleReclaimerDependencies {
@@ -109,32 +121,53 @@ export class IdleReclaimer {
       const kept = known.get(table);
       const probes = kept?.length === count ? kept : await this.#sample(table, count);
       this.#probes.set(table, probes);
-      for (const probe of probes) {
-        if (!(await this.#nextTurn())) return [];
-        if (probe.sequence <= sequence && reads.referenceOf(probe.key, sequence)?.id !== probe.id) hidden.push(probe);
-      }
+      if (!(await this.#nextTurn())) return [];
+      const isHidden = (probe: Probe): boolean =>
+        this.#isUnchanged && probe.sequence <= sequence && reads.referenceOf(probe.key, sequence)?.id !== probe.id;
+      await this.#overlap(probes.length, (at) => isHidden(probes[at] as Probe) && hidden.push(probes[at] as Probe));
+      if (!this.#isUnchanged) return [];
     }
     return hidden;
   }
 
   /** Each probe stands for the same share of the table's blob bytes. There are fewer if the tables change meanwhile. */
   async #sample(table: TableMeta, count: number): Promise<readonly Probe[]> {
-    const [stepBytes, probes] = [blobBytesOf([table]) / count, [] as Probe[]];
-    if (!(await this.#nextTurn())) return probes;
+    const sample: Sample = { table, count, probes: [], bytes: 0, next: table.smallest };
+    await new Promise((loaded) => this.#deps.parts().loader.load([{ table, from: 0, until: table.sizeBytes }], loaded));
+    while (sample.next !== undefined && (await this.#nextTurn()))
+      await this.#overlap(1, () => this.#isUnchanged && this.#sampleSome(sample));
+    return sample.probes;
+  }
+
+  /** Looks at the next entries. It changes the sample only at its end, because any read may interrupt it. */
+  #sampleSome(sample: Sample): void {
+    const { table, count } = sample;
+    const [stepBytes, probes] = [blobBytesOf([table]) / count, [...sample.probes]];
     const entries = this.#deps.parts().tables.get(table).iterator({ fillCache: false });
     const nextAt = (): number => stepBytes * (probes.length + (((table.number + probes.length) * SHIFT) % 1));
-    let [bytes, seen] = [0, 0];
-    for (entries.seekToFirst(); entries.valid() && probes.length < count; entries.next()) {
+    let { bytes } = sample;
+    entries.seek(sample.next as Buffer);
+    for (let seen = 0; entries.valid() && probes.length < count && seen < ENTRIES_PER_TURN; seen++, entries.next()) {
       const key = entries.key();
-      if (kindAt(key, key.length) === KIND_BLOB_REFERENCE) {
-        const { id, recordBytes } = decodeReference(entries.value());
-        bytes += recordBytes;
-        while (nextAt() < bytes)
-          probes.push({ table, key: Buffer.from(userKeyOf(key)), sequence: sequenceAt(key, key.length), id });
-      }
-      if (++seen % ENTRIES_PER_TURN === 0 && !(await this.#nextTurn())) break;
+      if (kindAt(key, key.length) !== KIND_BLOB_REFERENCE) continue;
+      const { id, recordBytes } = decodeReference(entries.value());
+      bytes += recordBytes;
+      while (nextAt() < bytes)
+        probes.push({ table, key: Buffer.from(userKeyOf(key)), sequence: sequenceAt(key, key.length), id });
     }
-    return probes;
+    const next = entries.valid() && probes.length < count ? Buffer.from(entries.key()) : undefined;
+    Object.assign(sample, { probes, bytes, next });
+  }
+
+  /** Runs the reads while the event loop goes on. */
+  #overlap(count: number, work: (index: number) => unknown): Promise<void> {
+    const read = (index: number): boolean => {
+      work(index);
+      return true;
+    };
+    return called((done) =>
+      this.#deps.parts().overlapped.run({ count, read, done: (error) => done(error as Error | undefined) }),
+    );
   }
 
   /** Lets other work run. Returns false if the check must end. */

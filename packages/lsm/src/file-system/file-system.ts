@@ -15,7 +15,7 @@ export interface File {
   read(target: Uint8Array, position: number): number;
   /**
    * Like `read`, but returns undefined instead of waiting for the disk, which then reads the bytes in the background.
-   * Where that cannot be told, it simply reads. It may also return undefined at the end of the file, or for an error.
+   * Where that cannot be told, it simply reads. It may also return undefined at the end of the file.
    */
   tryRead(target: Uint8Array, position: number): number | undefined;
   readAsync(target: Uint8Array, position: number, done: (error: Error | undefined, bytesRead: number) => void): void;

@@ -5,7 +5,7 @@
 import * as fs from 'node:fs';
 import type { Done, File } from './file-system.ts';
 import { errorCode, fileError } from './file-error.ts';
-import { pageCache } from './node-page-cache.ts';
+import { cachedReader } from './node-page-cache.ts';
 
 type ReadDone = (error: Error | undefined, bytesRead: number) => void;
 
@@ -41,8 +41,6 @@ export class NodeFile implements File {
   readonly #reads: CallLimit;
   #callsPending = 0;
   #closed = false;
-  /** Whether the file system can read without waiting. It is asked when a try first fails. */
-  #canTry: boolean | undefined;
 
   constructor(descriptor: number, path: string, reads: CallLimit) {
     this.#descriptor = descriptor;
@@ -62,11 +60,11 @@ export class NodeFile implements File {
   }
 
   tryRead(target: Uint8Array, position: number): number | undefined {
-    const cache = this.#canTry === false || this.#closed ? undefined : pageCache();
-    if (cache === undefined) return this.read(target, position);
-    if (cache.read(this.#descriptor, target, position) === target.length) return target.length;
-    this.#canTry ??= cache.serves(this.#descriptor);
-    return this.#canTry ? undefined : this.read(target, position);
+    const count = this.#closed
+      ? 'unsupported'
+      : (cachedReader()?.(this.#descriptor, target, position) ?? 'unsupported');
+    if (count === 'unsupported') return this.read(target, position);
+    return count === target.length ? count : undefined;
   }
 
   readAsync(target: Uint8Array, position: number, done: ReadDone): void {

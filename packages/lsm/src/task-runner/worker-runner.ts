@@ -32,9 +32,10 @@ const SLICE_MS = 2;
 const IDLE_MS = 30_000;
 /**
  * The young generation of the thread. It holds objects that live as long as an entry. The buffers of dead blocks are
- * freed when it is collected, so a larger one costs several times its size.
+ * freed when it is collected, so a larger one costs several times its size. A bounded heap needs the larger one, or such
+ * objects would fill it.
  */
-const YOUNG_MB = 6;
+const YOUNG_MB = { unbounded: 6, bounded: 12 };
 const NO_WORKER =
   'lsm-worker.js is missing beside the bundled program: flushes and compactions run on the main thread and slow it down. Add @kvd/lsm/lsm-worker to the entry points of the bundler, under the name lsm-worker';
 let isWarned = false;
@@ -76,10 +77,10 @@ export class WorkerRunner implements TaskRunner {
     workShares.set(this, new WorkShares());
     const heapBytes = options.heapBytesMax ?? 0;
     const heapMb = Math.ceil(heapBytes / 2 ** 20);
-    this.#resourceLimits = {
-      maxYoungGenerationSizeMb: YOUNG_MB,
-      ...(heapMb > 0 && { maxOldGenerationSizeMb: heapMb }),
-    };
+    this.#resourceLimits =
+      heapBytes === 0
+        ? { maxYoungGenerationSizeMb: YOUNG_MB.unbounded }
+        : { maxOldGenerationSizeMb: heapMb, maxYoungGenerationSizeMb: YOUNG_MB.bounded };
     if (!existsSync(this.#workerUrl)) this.#inline = inlineRunner();
   }
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Engine } from '../../src/engine.ts';
-import { pageCache } from '../../src/file-system/node-page-cache.ts';
+import { cachedReader } from '../../src/file-system/node-page-cache.ts';
 
 const KEYS = 5000;
 const READER = `
@@ -16,7 +16,7 @@ const READER = `
   console.log(JSON.stringify({ right, waited: engine.stats().reads.asyncReads > 0 }));
 `;
 
-test.runIf(pageCache() !== undefined).each([
+test.runIf(cachedReader() !== undefined).each([
   ['with', []],
   ['without', ['--no-experimental-ffi']],
 ])('%s node:ffi, a program reads files that are not cached, and sees no warning', async (kind, flags) => {

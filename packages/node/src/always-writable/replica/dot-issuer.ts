@@ -10,6 +10,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
+import { ColdRead, type ReadMode } from '@kvd/lsm/internal';
 import {
   type Actor,
   CounterLease,
@@ -134,7 +135,7 @@ export class DotIssuer {
    * Call it only inside the callback of `whenReady`. A new tenure goes into the batch.
    */
   issue(slot: number, batch: WriteBatch, after = 0): Stamp {
-    this.#load(slot);
+    this.load(slot);
     const now = this.hybrid.now(this.#deps.clock.wallMs());
     const counter = this.#lease.next(now);
     if (counter === undefined) throw new LeaseUsedUp('a dot was asked for without a lease');
@@ -184,7 +185,7 @@ export class DotIssuer {
    */
   forget(slot: number, batch: WriteBatch): void {
     try {
-      this.#load(slot);
+      this.load(slot);
     } catch {
       // The stored tenure is part of the lost data.
     }
@@ -194,7 +195,7 @@ export class DotIssuer {
 
   /** Ends the slot's tenure: this node may no longer hold all that it issued in it. Goes into the batch. */
   retire(slot: number, reason: TenureReason, batch: WriteBatch): void {
-    this.#load(slot);
+    this.load(slot);
     if (this.#tenures.current(slot) === undefined) return this.saveAgain(slot, batch);
     this.#tenures.retire(slot, reason);
     this.#save(slot, batch);
@@ -218,7 +219,7 @@ export class DotIssuer {
 
   /** Checks an incoming state, before the merge, for this node's own writes that it has lost. True if there are any. */
   observe(slot: number, incoming: VersionVector, held: VersionVector | undefined, batch: WriteBatch): boolean {
-    this.#load(slot);
+    this.load(slot);
     const evidence = {
       incoming,
       held: this.#hasReserved(slot, incoming) ? incoming : held,
@@ -258,7 +259,7 @@ export class DotIssuer {
    * less.
    */
   observeClient(slot: number, seen: VersionVector, held: VersionVector | undefined, batch: WriteBatch): void {
-    this.#load(slot);
+    this.load(slot);
     const actor = this.#tenures.current(slot);
     if (actor === undefined || this.#hasReserved(slot, seen)) return;
     const counter = seen.get(actor);
@@ -279,12 +280,25 @@ export class DotIssuer {
     batch.put(tenureKey(slot), this.#tenures.encode(slot));
   }
 
-  /** An unreadable tenure fails the current operation. The next operation mints a new tenure, which is always safe. */
-  #load(slot: number): void {
+  /** The engine's key that `load` would read. */
+  keysToLoad(slot: number): readonly Buffer[] {
+    return this.#loaded[slot] === 1 ? [] : [tenureKey(slot)];
+  }
+
+  /**
+   * Reads the slot's tenure, unless it is known. An unreadable tenure fails the current operation. The next operation
+   * mints a new tenure, which is always safe.
+   */
+  load(slot: number, mode?: ReadMode): void {
     if (this.#loaded[slot] === 1) return;
     this.#loaded[slot] = 1;
-    const stored = this.#deps.engine.getSync(tenureKey(slot));
-    if (stored !== undefined) this.#tenures.loadEncoded(slot, stored);
+    try {
+      const stored = this.#deps.engine.getSync(tenureKey(slot), mode);
+      if (stored !== undefined) this.#tenures.loadEncoded(slot, stored);
+    } catch (error) {
+      if (error instanceof ColdRead) this.#loaded[slot] = 0;
+      throw error;
+    }
   }
 
   #extend(now: number, wallTime: number): void {

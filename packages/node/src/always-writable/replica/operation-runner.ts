@@ -5,7 +5,7 @@
 import { addsData } from '../requests/command-classes.ts';
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
-import { DiskWait, type ReadMode, retained } from '@kvd/lsm/internal';
+import { DiskWait, NO_WAIT, type ReadMode, retained } from '@kvd/lsm/internal';
 import {
   type Applied,
   applyOperation,
@@ -92,6 +92,7 @@ export class OperationRunner {
   #runOperation(request: Planned, batch: WriteBatch, mode: ReadMode): Ran {
     const isHolder = this.#deps.placement.holds(request.slot);
     const extent = needsNoValue(request.operation) ? 'outline' : 'whole';
+    if (!mode.mayWait) this.#deps.dots.load(request.slot, NO_WAIT);
     const stored = this.#store.held(request.address, isHolder, mode, extent);
     if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
     const held = stored && retained(stored);

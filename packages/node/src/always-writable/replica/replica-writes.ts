@@ -253,10 +253,10 @@ export class ReplicaWrites {
 
   /** Postpones the operations until all their records are loaded, so that they still share a batch. */
   #load(writes: readonly RunningWrite[], { durability, epoch }: Terms): void {
-    const { engine, scheduler } = this.#deps;
+    const { engine, scheduler, dots } = this.#deps;
     forEachBatch(writes, (batch, own) => batch.postponed(own));
     engine.prefetch(
-      writes.map(({ address }) => storageKey(address, FAMILY.records)),
+      writes.flatMap(({ address, slot }) => [storageKey(address, FAMILY.records), ...dots.keysToLoad(slot)]),
       () => scheduler.request(() => this.#resume(writes, { durability, epoch, mode: TRANSIENT }), 1),
       { values: !writes.every(({ operation }) => needsNoValue(operation)) },
     );
