@@ -45,7 +45,7 @@ const TABLES = {
   memory: `| part | 512 MiB | 1 GiB | 4 GiB | when it is used up |
 |---|---:|---:|---:|---|
 | heap | ${size((p) => p.heapBytes)} | More garbage collection. The process exits at twice the share, or with TLS 384 MiB above that. |
-| heap of the compaction thread | ${size((p) => p.threadHeapBytes)} | The job is retried. |
+| heap of the compaction thread | ${size((p) => p.threadHeapBytes)} | More garbage collection. At twice the share, the job is retried. |
 | memtables | ${size((p) => memtables(p.engine))} | Writes wait for a flush. |
 | block cache of all databases, and row cache | ${size((p) => (p.engine.blockCacheSizeBytes * 4) / 3)} | It [grows](#caches), or the least recently used are evicted. |
 | open tables of all databases | ${size((p) => p.engine.openTablesSizeBytes)} | It [grows](#caches), or the least recently used are closed. |

@@ -72,7 +72,8 @@ export async function startNode(
   const real = createRealRuntime({
     logLevel: resolved.logLevel,
     logForm: resolved.logFormat,
-    threadHeapBytes: memoryShares(resolved.maxMemoryBytes).threadHeapBytes,
+    // Like the main heap, the thread's ends only at twice its share. A job that reaches the limit would fail each time.
+    threadHeapBytes: 2 * memoryShares(resolved.maxMemoryBytes).threadHeapBytes,
     handed,
     outerLimitBytes,
     tls: resolved.tlsCertFile === '' ? undefined : { ...resolved, clientMemory: memoryPlan(resolved).tlsClients },

@@ -343,7 +343,8 @@ export class ReplicaMerge {
 
   /** Throws ColdRead unless the summary of the element's collection is cached. */
   #loadSummary(address: Uint8Array): void {
-    if (isAddress(address) && isElement(address)) this.#deps.summaries.of(keyAddressOf(address), NO_WAIT);
+    const key = keyAddressOf(address);
+    if (key.length < address.length) this.#deps.summaries.of(key, NO_WAIT);
   }
 
   /**

@@ -18,7 +18,8 @@ const BYTES_PER_OFFER = 512;
 type Records = Map<Binary, PagedRecord | null>;
 
 export class CleanRecords {
-  readonly #kept: SizedCache<PagedRecord | null>;
+  /** The records that stay. A caller may look here first, and in `passing` after a miss. */
+  readonly kept: SizedCache<PagedRecord | null>;
   readonly #bytesMax: number;
   #passing: { newer: Records; older: Records; newerBytes: number } | undefined;
   /** Hashes of the addresses that were offered lately. Each has one place, and replaces what is there. */
@@ -26,30 +27,34 @@ export class CleanRecords {
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
-    this.#kept = new SizedCache({ bytesMax });
+    this.kept = new SizedCache({ bytesMax });
   }
 
   get(address: Binary): PagedRecord | null | undefined {
-    const kept = this.#kept.get(address);
-    if (kept !== undefined || this.#passing === undefined) return kept;
+    const kept = this.kept.get(address);
+    return kept !== undefined || this.#passing === undefined ? kept : this.passing(address);
+  }
+
+  passing(address: Binary): PagedRecord | null | undefined {
+    if (this.#passing === undefined) return undefined;
     const newer = this.#passing.newer.get(address);
     if (newer !== undefined) return newer;
     const older = this.#passing.older.get(address);
     if (older === undefined) return undefined;
     this.#passing.older.delete(address);
-    this.#kept.set(address, older, memoryOf(older ?? undefined));
+    this.kept.set(address, older, memoryOf(older ?? undefined));
     return older;
   }
 
   set(address: Binary, record: PagedRecord | null): void {
     const bytes = memoryOf(record ?? undefined);
-    if (this.#passing === undefined && this.#kept.freeBytes > 2 * (bytes + ENTRY_BYTES))
-      return this.#kept.set(address, record, bytes);
+    if (this.#passing === undefined && this.kept.freeBytes > 2 * (bytes + ENTRY_BYTES))
+      return this.kept.set(address, record, bytes);
     const passing = (this.#passing ??= { newer: new Map(), older: new Map(), newerBytes: 0 });
     // A write reads its record first, so that is no second offer.
     const isPassing = passing.newer.delete(address) || passing.older.delete(address);
-    if (!isPassing && (this.#kept.get(address) !== undefined || this.#isOfferedAgain(address)))
-      return this.#kept.set(address, record, bytes);
+    if (!isPassing && (this.kept.get(address) !== undefined || this.#isOfferedAgain(address)))
+      return this.kept.set(address, record, bytes);
     const generationBytes = Math.min(PASSING.bytesMax, PASSING.share * this.#bytesMax);
     if (bytes > generationBytes) return;
     if (passing.newerBytes > generationBytes)
@@ -59,7 +64,7 @@ export class CleanRecords {
   }
 
   delete(address: Binary): void {
-    this.#kept.delete(address);
+    this.kept.delete(address);
     this.#passing?.newer.delete(address);
     this.#passing?.older.delete(address);
   }

@@ -83,7 +83,8 @@ export class RecordCache {
   get(address: Binary): PagedRecord | undefined {
     const pinned = this.#pinned.get(address) ?? this.#ahead?.get(address);
     if (pinned !== undefined) return pinned.record;
-    const cached = this.#clean.get(address);
+    const kept = this.#clean.kept.get(address);
+    const cached = kept === undefined ? this.#clean.passing(address) : kept;
     if (cached !== undefined) return cached ?? undefined;
     const shared = this.#shared?.(address);
     if (shared) return shared;
