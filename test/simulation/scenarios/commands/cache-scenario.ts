@@ -14,16 +14,19 @@ export const names = (prefix: string, count: number): string[] =>
 export const sets = (keys: readonly string[], options = ''): string[] =>
   keys.map((key) => `SET ${key} ${VALUE}${options}`);
 
-export async function start(database: number, settings: Partial<Settings> = {}) {
-  const scenario = await DatabaseScenario.start({
-    nodes: 3,
-    n: 3,
-    r: 2,
-    w: 2,
-    mode: 'sloppy',
-    datacenters: undefined,
-    ...settings,
-  });
+export async function start(database: number, settings: Partial<Settings> = {}, seed = 1) {
+  const scenario = await DatabaseScenario.start(
+    {
+      nodes: 3,
+      n: 3,
+      r: 2,
+      w: 2,
+      mode: 'sloppy',
+      datacenters: undefined,
+      ...settings,
+    },
+    seed,
+  );
   const { machines } = scenario.cluster;
   await scenario.wait(3000);
   const open = async (lines: readonly Line[], machine = scenario.cluster.up[0], protocol = 2) => {

@@ -51,7 +51,7 @@ describe.each([
   );
 
   test('a lower limit is not undercut by all nodes evicting at once', async () => {
-    const { scenario, say, size, limit } = await start(database, settings);
+    const { scenario, say, size, limit } = await start(database, settings, 2);
     await say(...sets(names('a', 600)));
     await limit(300_000, 'allkeys-random');
     await scenario.wait(3000);
