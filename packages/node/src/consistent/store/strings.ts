@@ -25,8 +25,13 @@ import { InlineString, PagedString } from './paged-string.ts';
 import type { Scope } from './scope.ts';
 import { sumOf } from './sums.ts';
 
-/** A longer string is stored apart from its key's record, so that TTL, EXPIRE and DEL do not touch it. */
-const INLINE_BYTES_MAX = 8192;
+/**
+ * A longer string is stored apart from its key's record, so that TTL, EXPIRE and DEL do not touch it. A shorter one is
+ * read from the disk with its key, in one read.
+ */
+const INLINE_BYTES_MAX = 32 * 1024;
+/** A longer string is paged once a part of it changes, so that further changes rewrite only their blocks. */
+const EDITED_INLINE_BYTES_MAX = 8192;
 /** The memory of the root and of the changes to two pages. */
 const PAGING_BYTES = 1024;
 
@@ -65,7 +70,7 @@ export class PagedStrings implements KeyWriter, StringParts {
     if (length > this.bytesMax) refuse(TOO_LONG);
     budget.work(inline?.length ?? 0);
     if (inline === undefined) this.#writeParts(address, length, parts);
-    else if (length > INLINE_BYTES_MAX) this.#writeParts(address, length, [[0, inline], ...parts]);
+    else if (length > EDITED_INLINE_BYTES_MAX) this.#writeParts(address, length, [[0, inline], ...parts]);
     else keys.edit(address, this.#type).value = binaryOf(withParts(inline, parts));
     if (this.#scope.log !== undefined)
       logParts(this.#scope.log, address, parts, inline?.length ?? Number(before.value));
