@@ -12,6 +12,7 @@ import {
   valueTooLarge,
 } from '@kvd/redis';
 import { isConsistent } from '../cluster/databases/database-layout.ts';
+import { isRequestKey, REQUEST_KEY_BYTES_MIN } from '../key-formats/request-keys.ts';
 import { overLimit } from '../resources/error-reply.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
 import { MANY_ARGUMENTS } from '../settings/client-limits.ts';
@@ -21,9 +22,15 @@ import { internalSpec, unwrapped } from './executor/internal-commands.ts';
 
 /** Checks of a command's arguments that apply in both kinds of database, and also within scripts. */
 
+const RESERVED_KEY = failure(
+  'ERR kvd: names that end with :kvd:request: and 36 more bytes are reserved; use another name',
+);
+
 /** Why the key is invalid; `undefined` if it is valid. */
 export function keyProblem(key: Buffer): RespValue | undefined {
-  return key.length > KEY_BYTES_MAX ? keyTooLarge(key.length, KEY_BYTES_MAX) : undefined;
+  if (key.length < REQUEST_KEY_BYTES_MIN) return undefined;
+  if (key.length > KEY_BYTES_MAX) return keyTooLarge(key.length, KEY_BYTES_MAX);
+  return isRequestKey(key) ? RESERVED_KEY : undefined;
 }
 
 /** The error for too many arguments, or for one that is longer than a value may be. */

@@ -29,6 +29,7 @@ export function recordHash(seed: number, address: Uint8Array, recordBytes: Uint8
 }
 
 export interface HashedRecord {
+  readonly address: Uint8Array;
   readonly hash: Hash128;
   readonly record: DottedRecord;
 }
@@ -43,7 +44,7 @@ export function hashedRecord(
   recordBytes: Uint8Array,
   record: DottedRecord = decodeOutline(recordBytes),
 ): HashedRecord {
-  return { hash: hashOfHeader(seed, address, recordBytes, headerLengthIn(record, recordBytes)), record };
+  return { address, hash: hashOfHeader(seed, address, recordBytes, headerLengthIn(record, recordBytes)), record };
 }
 
 const lanes = new Uint32Array(4);

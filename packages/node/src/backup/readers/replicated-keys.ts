@@ -30,6 +30,7 @@ import { scoreOf } from '../../always-writable/replica/collections/score-index.t
 import { elementValue, removedAt } from '../../always-writable/replica/collections/visibility.ts';
 import { PLACE_BYTES } from '../../always-writable/replica/records/known-address.ts';
 import { elementsOfStored } from '../../always-writable/replica/store/streams/conversion.ts';
+import { isRequestKey } from '../../key-formats/request-keys.ts';
 import { MergedRecords, type ReadGenerations, startsWith } from './merged-records.ts';
 
 export const NO_SIBLINGS: readonly StoredElement[] = [];
@@ -107,7 +108,8 @@ export class ReplicatedKeys {
     const key = keyOf(address);
     let found: StoredKey | undefined;
     // Elements without a header are left over from a deleted collection.
-    if (address.length === records.address?.length && isWanted(key)) found = this.#read(records, address, key);
+    if (address.length === records.address?.length && isWanted(key) && !isRequestKey(key))
+      found = this.#read(records, address, key);
     else records.pass();
     if (records.address !== undefined && startsWith(records.address, address))
       records.skipTo(prefixEnd(address) as Buffer);

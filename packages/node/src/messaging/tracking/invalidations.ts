@@ -10,6 +10,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { decodeAddress, decodeRecordContext, isElement } from '@kvd/replication';
+import { isRequestKey, REQUEST_KEY_BYTES_MIN } from '../../key-formats/request-keys.ts';
 import type { Timers } from '../../runtime/runtime.ts';
 import { type Broker, textOf } from '../broker.ts';
 
@@ -82,6 +83,7 @@ export class Invalidations {
   }
 
   add({ database, key, tag }: Change): void {
+    if (key.length >= REQUEST_KEY_BYTES_MIN && isRequestKey(Buffer.from(key, 'latin1'))) return;
     if (this.#unsent.size === 0) this.#timers.defer(() => this.send());
     const name = String.fromCharCode(database) + key;
     this.#unsent.set(name, (this.#unsent.get(name) ?? tag) === tag ? tag : '');

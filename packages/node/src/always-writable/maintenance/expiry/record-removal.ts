@@ -61,7 +61,7 @@ export class RecordRemoval {
       return 0;
     }
     const record = stripExpired(old.record, nowMs);
-    const left = shareOf({ hash: old.hash, record });
+    const left = shareOf({ ...old, record });
     // A counter keeps its deltas: it is over once it has no entry any more.
     const isOver = left.dueMs !== undefined && left.dueMs <= nowMs;
     if (!isElement(address)) this.#keeper.stores.summaries.keyChanged(batch, address, old.record, record);

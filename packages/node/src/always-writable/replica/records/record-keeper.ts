@@ -29,6 +29,7 @@ import {
   storageKey,
 } from '@kvd/replication';
 import { addPlainHash, PlainRecord, transientKey, hasOmitted } from '@kvd/replication/internal';
+import { isRequestAddress, REQUEST_KEY_BYTES_MIN } from '../../../key-formats/request-keys.ts';
 import type { DatabaseEngine } from './databases-in-use.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
 import { dropUnapplied } from '../long-writes/unapplied-bundles.ts';
@@ -172,8 +173,10 @@ export class RecordKeeper {
     known = NOTHING_KNOWN,
   ): void {
     const ofElement = isElement(address);
-    const isExpiringElement = ofElement && (old?.deadlineMs ?? present.deadlineMs) !== undefined;
-    if (this.frontier !== undefined || isExpiringElement || this.#awaitsRecount(address))
+    const expires = (old?.deadlineMs ?? present.deadlineMs) !== undefined;
+    const expiresUncounted =
+      expires && (ofElement || (address.length > REQUEST_KEY_BYTES_MIN && isRequestAddress(address)));
+    if (this.frontier !== undefined || expiresUncounted || this.#awaitsRecount(address))
       return this.#putDecoded(batch, address, old?.bytes, present.bytes, known);
     const { sums, summaries, seed } = this.stores;
     this.#store(batch, address, present.bytes);
@@ -208,7 +211,7 @@ export class RecordKeeper {
 
   /** What a stored record counts towards the size of its database. */
   sizeOf(address: Uint8Array, held: Uint8Array): number {
-    if (this.#old.read(held, true)) return sizeOfPlain(address, this.#old);
+    if (!isRequestAddress(address) && this.#old.read(held, true)) return sizeOfPlain(address, this.#old);
     return sizeOfShare(address, this.#heldShare(address, hashedRecord(this.stores.seed, address, held)));
   }
 
@@ -411,6 +414,6 @@ export class RecordKeeper {
   #index(batch: WriteBatch, entry: DueRecord, sign: 1 | -1): void {
     if (sign === 1) this.stores.expiry.put(batch, entry);
     else this.stores.expiry.remove(batch, entry.address, entry.atMs);
-    this.#expiredKeys.get(databaseOfAddress(entry.address))?.changed(entry, sign);
+    if (this.#expiredKeys.size > 0) this.#expiredKeys.get(databaseOfAddress(entry.address))?.changed(entry, sign);
   }
 }

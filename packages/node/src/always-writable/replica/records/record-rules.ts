@@ -21,6 +21,7 @@ import {
   meetSeen,
 } from '@kvd/replication';
 import type { KeyspaceRegistry } from '../../../cluster/keyspaces/registry.ts';
+import { isRequestAddress } from '../../../key-formats/request-keys.ts';
 
 export class RecordRules {
   /** `discarded`: values that a later concurrent one has made this node drop. */
@@ -52,7 +53,8 @@ export class RecordRules {
     // What was stripped here must not come back with each copy that another replica has not stripped yet.
     const reduced = this.reduce(address, joined);
     const merged = stripExpired(reduced, nowMs);
-    const endsKey = merged !== reduced && !isElement(address) && isLive(reduced) && !isLive(merged);
+    const endsKey =
+      merged !== reduced && !isElement(address) && isLive(reduced) && !isLive(merged) && !isRequestAddress(address);
     if (endsKey && !mine?.context.includes(theirs.context)) this.expiredOnArrival++;
     return merged;
   }

@@ -1,0 +1,31 @@
+/**
+ * A write with a request id stores its replies in a request key, in the same atomic write as its changes
+ * (database/executor/request-records.ts). A request key is a companion of the write's first key (companion-keys.ts), with
+ * the hash of the id as its 32 hex digits.
+ *
+ * It is a string with a deadline, so it is replicated, repaired, moved and removed like any other. But it is no user's
+ * data: counts, scans, size limits, events, backups and change logs leave it out.
+ */
+import { Buffer } from 'node:buffer';
+import { CompanionKeys } from './companion-keys.ts';
+
+const REQUESTS = new CompanionKeys(':kvd:request:', 32);
+/** The bytes that end the key in a record's address. */
+const TERMINATOR_BYTES = 2;
+
+/** No shorter key is a request key. */
+export const REQUEST_KEY_BYTES_MIN: number = REQUESTS.suffixBytes;
+
+/** `token` is the 16-byte hash of the id. */
+export function requestKeyOf(key: Buffer, token: Uint8Array): Buffer {
+  return REQUESTS.nameOf(key, Buffer.from(token).toString('hex'));
+}
+
+export function isRequestKey(key: Uint8Array): boolean {
+  return REQUESTS.matches(key);
+}
+
+/** Like `isRequestKey`, for the address of a key's own record in an always-writable database. */
+export function isRequestAddress(address: Uint8Array): boolean {
+  return REQUESTS.matches(address, address.length - TERMINATOR_BYTES);
+}
