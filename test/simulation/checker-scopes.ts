@@ -106,6 +106,7 @@ export const CHECKERS = {
   'I9 values': running('registers'),
   'I11 replicas': running('registers'),
   'I11 leaves': running('registers'),
+  'I11 conflicts': running('registers'),
   'I12 counters at rest': never,
   'I13 overwritten records': running('registers'),
   'I13 hint stores': always,

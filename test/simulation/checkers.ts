@@ -20,6 +20,7 @@ import { deadlinesAreKept, theTimeIsRight, winnersAreShown } from './final/deadl
 import { theLatestIsKept, whatFollowsIsLater } from './final/latest.ts';
 import { nothingPilesUp, ringsAreEqual, unheard } from './final/members.ts';
 import { ownersAreAnsweredRightly, registersReadTheirLastWrite } from './final/registers.ts';
+import { conflictsAreIndexed } from './final/conflicts.ts';
 import { leavesAreSums, noHintsLeft, replicasAreEqual } from './final/replicas.ts';
 import { scriptsRanOnce } from './final/scripts.ts';
 import { type FinalState, finalState } from './final/state.ts';
@@ -33,6 +34,7 @@ const FINAL_CHECKS: readonly ((state: FinalState) => void)[] = [
   noHintsLeft,
   replicasAreEqual,
   leavesAreSums,
+  conflictsAreIndexed,
   nothingInvented,
   whatFollowsIsLater,
   noAcknowledgedWriteLost,

@@ -28,7 +28,7 @@ import { buildCommandTable } from './commands/command-table.ts';
 import { announcePort } from './commands/cluster/cluster-ports.ts';
 import { withViews } from './commands/grants.ts';
 import { CONFIG_VIEWS, takeSettings } from './commands/server/config-command.ts';
-import { keysHere } from './commands/server/info.ts';
+import { conflictsHere, keysHere } from './commands/server/info.ts';
 import type { CommandTable } from './database/database.ts';
 import type { NodeStats } from './database/node-stats.ts';
 import { NodeError } from './errors.ts';
@@ -228,6 +228,7 @@ export class KvdNode {
       memoryMaxBytes: this.config.maxMemoryBytes,
       cpu: this.#runtime.cpu,
       keys: () => keysHere(services),
+      conflicts: () => conflictsHere(services),
       shards: () => (this.#running.consistent?.groups ?? []).map(({ status }) => status),
       caches: () =>
         services.cacheStatuses().map((status) => ({ ...status, ...services.caches[status.database]?.counters })),
@@ -351,6 +352,7 @@ export class KvdNode {
     staggerAmongMembers(engine, state.ring, this.config.id);
     const parts = buildParts(this.#context, host, engine, state);
     await parts.counting.load();
+    parts.conflictUpkeep.load();
     return parts;
   }
 
@@ -416,6 +418,7 @@ export class KvdNode {
     parts.consistent.start();
     parts.lateWrites.wake();
     parts.sweeper.wake();
+    parts.conflictUpkeep.start();
     parts.formerSlots.wake();
     parts.expiry.start();
     parts.emptiedCollections.start();

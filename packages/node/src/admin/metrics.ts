@@ -31,6 +31,8 @@ export interface MetricSources {
   readonly cpu?: Pick<Cpu, 'limitCores'> | undefined;
   /** The number of keys of which this node holds a replica. */
   keys?(): number;
+  /** How many of those keys have a conflict. */
+  conflicts?(): number;
   lastBackupMs?(): number;
   /** The highest recent cost per second of any client connection, in the units of resources/client-usage.ts. */
   heaviestCost?(): number;
@@ -108,6 +110,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     cpu,
     memoryMaxBytes = 0,
     keys,
+    conflicts,
     lastBackupMs,
     heaviestCost,
   } = sources;
@@ -124,6 +127,11 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     gauge('kvd_warming_up', 'Whether the node is warming up.', node.health.startsWith('WARMING') ? 1 : 0),
     family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
     gauge('kvd_keys', 'Keys of which this node holds a replica.', keys?.() ?? 0),
+    gauge(
+      'kvd_conflicts',
+      'Keys with unresolved siblings, of which this node holds a replica.',
+      conflicts?.() ?? 0,
+    ),
     gauge('kvd_memory_max_bytes', 'The setting max-memory-bytes.', memoryMaxBytes),
     ...(cpu === undefined ? [] : [gauge('kvd_cpu_limit_cores', 'Cores that this process may use.', cpu.limitCores())]),
     gauge(

@@ -2,6 +2,7 @@
 import type { Interpreter } from '@kvd/redis';
 import type { DriverParts } from '../always-writable/driver/driver-parts.ts';
 import type { EmptiedCollections } from '../always-writable/maintenance/expiry/emptied-collections.ts';
+import type { ConflictUpkeep } from '../always-writable/maintenance/conflict-upkeep.ts';
 import type { GenerationSweeper } from '../always-writable/maintenance/expiry/generation-sweeper.ts';
 import type { LateWrites } from '../always-writable/maintenance/expiry/late-writes.ts';
 import type { KeptFlushes } from '../backup/kept-flushes.ts';
@@ -26,5 +27,6 @@ export interface NodeParts extends DriverParts, Pick<MessagingParts, 'holds' | '
   readonly versions: MemberVersions;
   readonly lateWrites: LateWrites;
   readonly sweeper: GenerationSweeper;
+  readonly conflictUpkeep: ConflictUpkeep;
   readonly emptiedCollections: EmptiedCollections;
 }

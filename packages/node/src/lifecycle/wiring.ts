@@ -1,7 +1,7 @@
 /** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
 import { DECISIONS_VERSION } from '../always-writable/quorum/decisions/deciders.ts';
 import { MERGES_VERSION } from '../always-writable/requests/command-classes.ts';
-import type { Engine } from '@kvd/lsm';
+import type { Engine, WriteBatch } from '@kvd/lsm';
 import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
@@ -57,7 +57,9 @@ import { OpenReads } from '../database/executor/open-reads.ts';
 import { interpreterFor } from '../database/scripts/script-run.ts';
 import { AgreedClock } from '../peers/agreed-clock.ts';
 import { FileTransfer } from '../peers/file-transfer.ts';
-import { MemberVersions } from '../peers/member-versions.ts';
+import { ConflictUpkeep } from '../always-writable/maintenance/conflict-upkeep.ts';
+import { ConflictIndex } from '../always-writable/replica/records/conflict-index.ts';
+import { CONFLICT_INDEX, MemberVersions } from '../peers/member-versions.ts';
 import { Transport } from '../peers/transport.ts';
 import type { OwnBacklog } from '../resources/background.ts';
 import { MemoryAccount } from '../resources/memory-account.ts';
@@ -148,13 +150,16 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       placement.isFirst(slot) && placement.ring.datacenters.size <= 1 && placement.near.run(slot).move === undefined,
   };
   const summaries = new Summaries({ engine, expiry: index, gone, emptied, cluster, memory: memoryPlan(config) });
-  const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, summaries, seed, clock });
+  const conflicts = new ConflictIndex({ ...known, clock, rules: keyspaces });
+  keyspaces.onChange(() => conflicts.recount({ from: 0, to: SLOT_MAX }));
+  const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, conflicts, summaries, seed, clock });
   // Take the number of replicas from the ring, not from this node's configuration, because all owners must compute the
   // same anti-entropy sums.
   const group = ring.replicas;
   const { timers } = runtime;
   const background = scheduler.maintenance;
   const counting = new Recount({ ...known, timers, background, sums, keeper, hints, group });
+  const conflictUpkeep = new ConflictUpkeep({ ...known, timers, background, keeper });
   const expiry = new Expiry({
     ...{ ...known, clock: runtime.clock, timers, background, index, over, gone, keeper },
     nowMs: () => clock.passedMs(),
@@ -318,6 +323,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     lateWrites,
     sweeper,
     counting,
+    conflictUpkeep,
     expiry,
     emptiedCollections,
     formerSlots,
@@ -347,6 +353,9 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     backlogOfRebuild: (slots: readonly number[]) =>
       backlogOfTransfer(slots.every((slot) => isPlannedMove(placement.ring, slot))),
     ...{ ...storeParts, store: backgroundStore, counting, isUncounted, fileTransfer },
+    onFetched: (slots: readonly number[], batch: WriteBatch) => {
+      if (versions.lowest < CONFLICT_INDEX.version) conflictUpkeep.searchFrom(Math.min(...slots), batch);
+    },
     probe: (name: string) => runtime.probe?.(name),
   };
   const consistent = new ConsistentDatabases({
@@ -429,6 +438,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     emptiedCollections,
     lateWrites,
     sweeper,
+    conflictUpkeep,
     flushes,
     incarnations,
     versions,

@@ -26,6 +26,7 @@ import {
   VersionVector,
   type WriteOperation,
   type WriteOutcome,
+  hasConflict,
   winner,
 } from '@kvd/replication';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
@@ -480,6 +481,10 @@ export class MemoryServices implements DatabaseServices {
     const live = values.filter((value) => value !== undefined);
     const expiring = live.filter(({ deadlines }) => deadlines.length > 0).length;
     return { keys: live.length, expiring, progress: 1 };
+  }
+
+  conflictsHeld(): number {
+    return [...this.#records.values()].filter((record) => hasConflict(record, this.nowMs())).length;
   }
 
   countKeys(done: (outcome: KeyCountOutcome) => void): void {

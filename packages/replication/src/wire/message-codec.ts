@@ -174,7 +174,7 @@ const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, exp
 const MESSAGES: Variants<
   | Exclude<Message, FetchMessage | ForwardBatchMessage | HealthMessage | ScanMessage>
   | Omit<HealthMessage, 'ceded'>
-  | Omit<ScanMessage, 'pattern'>
+  | Omit<ScanMessage, 'pattern' | 'onlyConflicts'>
   | Omit<FetchMessage, 'held' | 'takesOutlines'>
   | Omit<ForwardBatchMessage, 'held'>,
   'kind'
@@ -370,6 +370,8 @@ const PATTERN_TAG = 3;
 const CEDED_TAG = 4;
 /** The tag of the extension with the causes of the failures in a forwarded batch's reply. */
 const CAUSES_TAG = 5;
+/** The tag of the empty message extension whose presence sets `onlyConflicts` in a `scan` message. */
+const CONFLICTS_TAG = 6;
 const causes = list(optional(word<FailureCause>(FAILURE_CAUSES)));
 const held = list(optional(bytes));
 const ceded = list(structure<{ node: string; portions: number }>({ node: nodeId, portions: number }));
@@ -387,10 +389,13 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   const headers = message.kind === 'fetch' || message.kind === 'forward-batch' ? message.held : undefined;
   const takesOutlines = message.kind === 'fetch' && message.takesOutlines === true;
   const pattern = message.kind === 'scan' ? message.pattern : undefined;
+  const onlyConflicts = message.kind === 'scan' && message.onlyConflicts === true;
   const portions = message.kind === 'health' ? message.ceded : undefined;
   const outcomes = message.kind === 'forward-batch-reply' && hasCauses(message) ? message.outcomes : undefined;
-  // Write the number of extensions. A `fetch` message can have two, and any other message at most one.
-  writer.varint(Number((headers ?? pattern ?? portions ?? outcomes) !== undefined) + Number(takesOutlines));
+  // Write the number of extensions. A `fetch` or `scan` message can have two, and any other message at most one.
+  writer.varint(
+    Number((headers ?? pattern ?? portions ?? outcomes) !== undefined) + Number(takesOutlines || onlyConflicts),
+  );
   if (headers !== undefined) {
     writer.varint(HELD_TAG);
     writer.sized(encode(held, headers));
@@ -402,6 +407,10 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   if (pattern !== undefined) {
     writer.varint(PATTERN_TAG);
     writer.sized(pattern);
+  }
+  if (onlyConflicts) {
+    writer.varint(CONFLICTS_TAG);
+    writer.varint(0);
   }
   if (portions !== undefined) {
     writer.varint(CEDED_TAG);
@@ -445,6 +454,7 @@ export function decodeMessage(type: number, payload: Uint8Array): { message: Mes
       message = { ...message, held: held.read(extension) };
     else if (tag === OUTLINES_TAG && message.kind === 'fetch') message = { ...message, takesOutlines: true };
     else if (tag === PATTERN_TAG && message.kind === 'scan') message = { ...message, pattern: extension.bytes };
+    else if (tag === CONFLICTS_TAG && message.kind === 'scan') message = { ...message, onlyConflicts: true };
     else if (tag === CEDED_TAG && message.kind === 'health') message = { ...message, ceded: ceded.read(extension) };
     else if (tag === CAUSES_TAG && message.kind === 'forward-batch-reply') {
       const sent = causes.read(extension);

@@ -535,6 +535,8 @@ export interface ScanMessage extends BaseMessage<'scan'> {
   readonly counted?: readonly SlotsOfRun[];
   /** Leaves out the keys that do not match this glob. They count towards `limit` all the same. */
   readonly pattern?: Uint8Array | undefined;
+  /** Counts or lists only the keys with a conflict (records/conflict.ts). Other records in the page are not `live`. */
+  readonly onlyConflicts?: true | undefined;
 }
 
 /** A range of consecutive slots, with both ends included. */

@@ -238,9 +238,27 @@ export class Entry implements KeyRequests {
     }
   }
 
-  countKeys(done: (outcome: KeyCountOutcome) => void): void {
+  conflictsHeld(): number {
+    const { placement, self, keeper, replica } = this.#parts;
+    const [{ conflicts }, { database, lua }] = [keeper.stores, this.#services];
+    try {
+      // A script runs within a batch of writes, which the engine does not show yet.
+      if (!lua.isRunning) conflicts.countSome(database);
+    } catch (error) {
+      replica.unreadable(error);
+    }
+    const runs = placement.ring.runs().filter(({ row }) => row.includes(self));
+    return conflicts.count(database, runs);
+  }
+
+  countKeys(done: (outcome: KeyCountOutcome) => void, onlyConflicts?: true): void {
     const attempt = (timeoutMs: number, ended: typeof done): void => {
-      const count = { database: this.#services.database, generation: this.#services.generation(), timeoutMs };
+      const count = {
+        database: this.#services.database,
+        generation: this.#services.generation(),
+        timeoutMs,
+        onlyConflicts,
+      };
       this.#driver.admit(true, ended, (now) => this.#machines.keys.start(count, now, ended));
     };
     withRetries(

@@ -16,6 +16,8 @@ import { type Durability, WriteBatch } from '@kvd/lsm';
 import { ColdRead, TRANSIENT_NO_WAIT } from '@kvd/lsm/internal';
 import {
   decodeTrustedRecord,
+  type DottedRecord,
+  hasConflict,
   isLive,
   type ScanMessage,
   type ScanReplyMessage,
@@ -29,7 +31,8 @@ import { onlySlotOf } from '../../cluster/databases/database-layout.ts';
 import { CommandRunner } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LongWrites } from './long-writes/long-writes.ts';
-import { type ScanRange, scanRecords } from './records/record-scan.ts';
+import { scanConflicts } from './records/conflict-scan.ts';
+import { type ScanPage, type ScanRange, scanRecords } from './records/record-scan.ts';
 import { RecordStore } from './records/record-store.ts';
 import { isCorruption, isKeepAliveDue, refusedScan } from './replica-contract.ts';
 import type { FetchParts } from './record-fetch.ts';
@@ -114,7 +117,9 @@ export class Replica {
     const isEmptied = (address: Buffer, type: number): boolean =>
       !isUncounted(slotOfAddress(address)) && summaries.isEmptied(address, type, this.nowMs());
     try {
-      const page = scanRecords({ engine, seed, scheduler, isEmptied }, range, this.nowMs());
+      const page = range.onlyConflicts
+        ? this.#conflictsIn(range)
+        : scanRecords({ engine, seed, scheduler, isEmptied }, range, this.nowMs());
       if (!copies.answer(fromSlot, toSlot)) return refusedScan('');
       return { status: 'ok', reason: '', doubt: !copies.areInSync(fromSlot, toSlot), ...page };
     } catch (error) {
@@ -125,15 +130,43 @@ export class Replica {
     }
   }
 
-  /** How many keys of a database this node holds in runs of slots; refused when it cannot vouch for all of them. */
+  /** While the index is incomplete, the records themselves are scanned. */
+  #conflictsIn(range: ScanRange): ScanPage {
+    const { engine, seed, scheduler, keeper } = this.#deps;
+    const nowMs = this.nowMs();
+    if (this.#isIndexed({ from: range.fromSlot, to: range.toSlot })) return scanConflicts(keeper, range, nowMs);
+    const isWanted = (address: Buffer, record: DottedRecord): boolean =>
+      hasConflict(record, nowMs) && keeper.stores.conflicts.isListed(address);
+    return scanRecords({ engine, seed, scheduler, isWanted }, range, nowMs);
+  }
+
+  /** Whether every conflict in the slots has its entry in the index. */
+  #isIndexed({ from, to }: SlotsOfRun): boolean {
+    const { keeper, isUncounted } = this.#deps;
+    for (let slot = from; slot <= to; slot++) if (isUncounted(slot)) return false;
+    return keeper.frontier === undefined && keeper.stores.conflicts.covers(to);
+  }
+
+  /** Throws StillCounting until the index has been read after a start. */
+  #countConflicts(database: number, runs: readonly SlotsOfRun[]): number {
+    const { conflicts, databases } = this.#deps.keeper.stores;
+    if (!databases.list.includes(database)) return 0;
+    if (conflicts.countSome(database) && !conflicts.isLoaded(database)) throw new StillCounting();
+    return conflicts.count(database, runs);
+  }
+
+  /** How many keys or conflicts of a database this node holds in runs of slots; refused when it cannot vouch for all of them. */
   countKeys(message: ScanMessage, runs: readonly SlotsOfRun[]): Omit<ScanReplyMessage, 'kind' | 'stream'> {
     const { copies, keeper, isRebuildingCounts } = this.#deps;
     if (this.#isOtherGeneration(message)) return refusedScan('generation');
     const canTell = ({ from, to }: SlotsOfRun): boolean => this.#ownsAll(from, to) && copies.answer(from, to);
     if (isRebuildingCounts() || !runs.every(canTell)) return refusedScan('');
+    if (message.onlyConflicts && !runs.every((run) => this.#isIndexed(run))) return refusedScan('');
     try {
-      const { keys } = keeper.exactKeys(message.database, runs, this.nowMs());
-      return { status: 'ok', reason: '', doubt: false, records: [], covered: NOTHING, count: keys };
+      const count = message.onlyConflicts
+        ? this.#countConflicts(message.database, runs)
+        : keeper.exactKeys(message.database, runs, this.nowMs()).keys;
+      return { status: 'ok', reason: '', doubt: false, records: [], covered: NOTHING, count };
     } catch (error) {
       if (error instanceof StillCounting) throw error;
       this.counters.refused++;

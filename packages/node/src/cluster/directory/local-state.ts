@@ -63,6 +63,8 @@
  *       a key with removed elements to clean up
  *   `emptied/`, as `due/`
  *       a key whose header may have outlived its last element, with the time of the next check
+ *   `conflict/`, `conflicts-searched`
+ *       see records/conflict-index.ts and maintenance/conflict-upkeep.ts
  *   `counted`
  *       the last engine key included in the key counts and expiry index; empty means all. Absent in data format 1,
  *       which is converted at startup.

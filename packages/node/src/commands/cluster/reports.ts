@@ -19,6 +19,7 @@ import { KVD_VERSION } from '../../settings/config.ts';
 import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
 import { commandDocs } from '../docs.ts';
 import type { Granted } from '../grants.ts';
+import { conflictsHere } from '../server/info.ts';
 import { family, helpEntry } from '../spec-builders.ts';
 import { votersOf } from './cluster-view.ts';
 import { machineReport } from './machine-report.ts';
@@ -125,13 +126,14 @@ function locationInShard(services: Services, key: Buffer): object | undefined {
 }
 
 /**
- * `KVD.STATS [LOADING | MEMBER id]`: reports the statistics of this node or of the named member. With LOADING, it lists
- * the markers of keys that an import or restore has not finished.
+ * `KVD.STATS [LOADING | CONFLICTS | MEMBER id]`: reports the statistics of this node or of the named member. With LOADING, it lists
+ * the markers of keys that an import or restore has not finished. With CONFLICTS, it counts the cluster's conflicts.
  */
 function stats(call: Call<Services>): void {
   const { services, session, args, reply } = call;
   if (args.length === 1) return reply(JSON.stringify(statsOf(services, session.clients)));
   if (args.length === 2 && optionName(args[1]) === 'LOADING') return loadingKeys(call);
+  if (args.length === 2 && optionName(args[1]) === 'CONFLICTS') return conflictCounts(call);
   if (args.length !== 3 || optionName(args[1]) !== 'MEMBER') return reply(wrongArity('kvd.stats'));
   const id = (args[2] as Buffer).toString('utf8', 0, 128);
   if (services.ring().member(id) === undefined)
@@ -165,6 +167,7 @@ function statsOf(services: Services, registry: ClientRegistry): object {
     certificates: services.runtime.tls?.certificates,
     keys: Object.values(keysByDatabase).reduce((sum, keys) => sum + keys, 0),
     keysByDatabase,
+    conflicts: conflictsHere(services),
   };
   return { ...services.stats(), ...own, ...machineReport(services), clients };
 }
@@ -185,6 +188,22 @@ export const REPORT_COMMANDS: readonly CommandSpec<Services>[] = [
   report('kvd.stats', -1, stats),
   report('kvd.help', 1, (call) => call.reply(lines(call.services.commandTable))),
 ];
+
+/** KVD.STATS CONFLICTS: the number of keys with a conflict in the whole cluster, for each database that has any. */
+function conflictCounts(call: Call): void {
+  const counts: Record<number, number> = {};
+  const from = (database: number): void => {
+    if (database === DATABASES) return call.reply(JSON.stringify(counts));
+    const services = call.services.inDatabase(database);
+    const { conflicts } = kindOf(services);
+    if (conflicts === undefined) return from(database + 1);
+    conflicts.count(derivedCall(call, { services }), (count) => {
+      if (count > 0) counts[database] = count;
+      from(database + 1);
+    });
+  };
+  from(0);
+}
 
 const MARKERS_MAX = 1000;
 

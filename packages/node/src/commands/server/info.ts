@@ -270,6 +270,12 @@ export function keysHere(services: DatabaseServices): number {
   return services.databases().reduce((sum, database) => sum + kindOf(services.inDatabase(database)).keysHeld().keys, 0);
 }
 
+/** The number of keys with a conflict that this node stores, summed over all databases. */
+export function conflictsHere(services: DatabaseServices): number {
+  const held = services.databases().map((database) => kindOf(services.inDatabase(database)).conflicts?.held() ?? 0);
+  return held.reduce((sum, count) => sum + count, 0);
+}
+
 function keyspace({ services }: Call): Fields {
   return services.databases().flatMap((database) => {
     const { keys, expiring } = kindOf(services.inDatabase(database)).estimatedKeys();
@@ -304,6 +310,7 @@ function kvd({ services }: Call<Services>, stats: NodeStats): Fields {
     ['ring_members', ring.members.length],
     ['slots_owned', slotsOwned],
     ['hints_pending', hints],
+    ['conflicts', conflictsHere(services)],
     ['keys_counted_percent', Math.floor(kindOf(services).keysHeld().progress * 100)],
     ...(stats.consistent ?? []).flatMap((status) => shardFields(status, id)),
     ...services.cacheStatuses().map(({ database, bytes, maxBytes, policy, hits, misses, evictions }) => {

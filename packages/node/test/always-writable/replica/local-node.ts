@@ -25,6 +25,7 @@ import { LocalReplicaStore } from '../../../src/always-writable/maintenance/anti
 import { FormerSlots } from '../../../src/always-writable/maintenance/bootstrap/former-slots.ts';
 import { GenerationSweeper } from '../../../src/always-writable/maintenance/expiry/generation-sweeper.ts';
 import { Expiry } from '../../../src/always-writable/maintenance/expiry/tombstones-and-expiry.ts';
+import { ConflictIndex } from '../../../src/always-writable/replica/records/conflict-index.ts';
 import { Recount } from '../../../src/always-writable/maintenance/scrub/recount.ts';
 import { Summaries } from '../../../src/always-writable/replica/collections/summaries.ts';
 import { CoordinatorMemory } from '../../../src/always-writable/replica/coordinator-memory.ts';
@@ -245,6 +246,7 @@ export class LocalNode {
       sums,
       expiry: index,
       over,
+      conflicts: new ConflictIndex({ ...known, clock, rules: this.keyspaces }),
       summaries: this.summaries,
       seed: SEED,
       clock,

@@ -5,9 +5,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Glob, MATCH_STEPS_MAX } from '@kvd/redis';
-import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replication';
+import { type Consistency, hasConflict, type KeyType, typeOfValue, winner } from '@kvd/replication';
 import type { Call } from '../../../database/database.ts';
-import type { ScannedKey, ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import type { ScannedKey, ScanPlace, ScanRequest } from '../../quorum/reads/scan-reader.ts';
 import { scatter } from '../across-slots/scatter.ts';
 import { readFailed } from '../failures.ts';
 import { entryOf, readOutline, withConsistency } from '../key-requests.ts';
@@ -31,6 +31,8 @@ export interface PageWanted {
   readonly match?: Glob | undefined;
   /** That of `match`, if the page need not have the other keys at all. */
   readonly pattern?: Uint8Array | undefined;
+  /** Finds the keys that have a conflict, even if GET finds nothing in them. */
+  readonly onlyConflicts?: true | undefined;
 }
 
 /** Reads one page. If that fails, the client gets the error and `done` is not called. */
@@ -42,7 +44,7 @@ function readPage(
 ): void {
   entryOf(call.services).scan({ ...wanted, consistency }, (outcome) => {
     if (outcome.status !== 'ok') return call.reply(readFailed(outcome));
-    settleDiffering(call, consistency, outcome.keys, (keys) =>
+    settleDiffering(call, { consistency, onlyConflicts: wanted.onlyConflicts }, outcome.keys, (keys) =>
       filterInTurns(call, keys, match, (matching) =>
         done({ keys, matching, visited: outcome.keys, next: outcome.next }),
       ),
@@ -73,7 +75,7 @@ function filterInTurns(
 
 function settleDiffering(
   call: Call,
-  consistency: Consistency,
+  { consistency, onlyConflicts }: Pick<ScanRequest, 'consistency' | 'onlyConflicts'>,
   keys: readonly ScannedKey[],
   done: (live: readonly ScannedKey[]) => void,
 ): void {
@@ -83,6 +85,8 @@ function settleDiffering(
     differing.length,
     (i, settled) =>
       readOutline(call, consistency, (differing[i] as ScannedKey).key, (record, failed) => {
+        if (onlyConflicts)
+          return settled(record && hasConflict(record, call.services.nowMs()) ? 'string' : undefined, failed);
         const value = record && winner(record, call.services.nowMs());
         settled(value && typeOfValue(value), failed);
       }),

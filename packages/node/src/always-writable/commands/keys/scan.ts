@@ -7,9 +7,11 @@ import { addressIn, slotIn } from '../../../cluster/databases/database-layout.ts
 import { LOADING_PREFIX } from '../../../key-formats/loading-markers.ts';
 import type { Call, Handler } from '../../../database/database.ts';
 import type { ScannedKey, ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import { CONFLICT_INDEX } from '../../../peers/member-versions.ts';
+import { clusterOf } from '../cluster-access.ts';
 import { readFailed } from '../failures.ts';
 import { entryOf } from '../key-requests.ts';
-import { FIRST_PLACE, type KeyPage, walkPages } from './all-keys.ts';
+import { FIRST_PLACE, type KeyPage, type PageWanted, walkPages } from './all-keys.ts';
 import { cursorOf, markOf, readCursor, type ScanCursor } from './scan-cursor.ts';
 
 const INVALID_CURSOR = failure('ERR invalid cursor');
@@ -22,6 +24,8 @@ const PAGE_MAX = 250;
 const PAGES_MAX = 64;
 const KEYS_PER_DRAW = 32;
 const MARKERS_PER_PAGE = 64;
+/** `SCAN … TYPE siblings` lists the keys with a conflict. */
+const CONFLICTS_TYPE = 'siblings';
 
 type Found = (keys: readonly Buffer[]) => void;
 
@@ -30,10 +34,20 @@ function scan(call: Call): void {
   const cursor = readCursor(word);
   if (cursor === undefined) return call.reply(INVALID_CURSOR);
   const options = readScanOptions(call.args, 'keys');
-  placeOf(call, word, cursor, (place) => scanFrom(call, place, options));
+  const onlyConflicts = options.type === CONFLICTS_TYPE || undefined;
+  const refusal = onlyConflicts && refusalOfConflicts(call);
+  if (refusal !== undefined) return call.reply(failure(refusal));
+  placeOf(call, word, { ...cursor, onlyConflicts }, (place) =>
+    scanFrom(call, { place, onlyConflicts }, onlyConflicts ? { ...options, type: undefined } : options),
+  );
 }
 
-function scanFrom(call: Call, place: ScanPlace, options: ScanOptions): void {
+function refusalOfConflicts({ services }: Call): string | undefined {
+  const { versions } = clusterOf(services);
+  return versions.hasMemberBelow(CONFLICT_INDEX.version) ? versions.refusalOf(CONFLICT_INDEX) : undefined;
+}
+
+function scanFrom(call: Call, start: Pick<PageWanted, 'place' | 'onlyConflicts'>, options: ScanOptions): void {
   const found: Buffer[] = [];
   let left = options.count;
   let pages = 0;
@@ -42,7 +56,7 @@ function scanFrom(call: Call, place: ScanPlace, options: ScanOptions): void {
     left -= page.keys.length;
     return left > 0 && ++pages < PAGES_MAX;
   };
-  const wanted = { place, limit: Math.min(options.count, PAGE_MAX), match: options.match };
+  const wanted = { ...start, limit: Math.min(options.count, PAGE_MAX), match: options.match };
   walkPages(call, wanted, more, (next) => {
     const cursor = cursorOf(next);
     if (next !== undefined && readCursor(Buffer.from(cursor))?.mark)
@@ -52,7 +66,12 @@ function scanFrom(call: Call, place: ScanPlace, options: ScanOptions): void {
 }
 
 /** The position of the cursor's mark, or the start of its slot if the mark is not found. */
-function placeOf(call: Call, word: Buffer, { slot, mark }: ScanCursor, done: (place: ScanPlace) => void): void {
+function placeOf(
+  call: Call,
+  word: Buffer,
+  { slot, mark, onlyConflicts }: ScanCursor & Pick<PageWanted, 'onlyConflicts'>,
+  done: (place: ScanPlace) => void,
+): void {
   const start = { slot, after: FIRST_PLACE.after };
   if (mark === 0) return done(start);
   const known = call.session.clients.scans.find(word.toString('latin1'));
@@ -63,7 +82,7 @@ function placeOf(call: Call, word: Buffer, { slot, mark }: ScanCursor, done: (pl
     if (last !== undefined) place = { slot, after: last.address };
     return last === undefined;
   };
-  walkPages(call, { place: start, toSlot: slot, limit: PAGE_MAX }, more, () => done(place));
+  walkPages(call, { place: start, toSlot: slot, limit: PAGE_MAX, onlyConflicts }, more, () => done(place));
 }
 
 /** The cursor may belong to another database, or date from before a FLUSH. Then the slot is scanned from its start. */
@@ -92,6 +111,15 @@ function tooMany(most: number): RespValue {
 function dbsize(call: Call): void {
   entryOf(call.services).countKeys((outcome) =>
     call.reply(outcome.status === 'ok' ? outcome.keys : readFailed(outcome)),
+  );
+}
+
+export function countConflicts(call: Call, done: (count: number) => void): void {
+  const refusal = refusalOfConflicts(call);
+  if (refusal !== undefined) return call.reply(failure(refusal));
+  entryOf(call.services).countKeys(
+    (outcome) => (outcome.status === 'ok' ? done(outcome.keys) : call.reply(readFailed(outcome))),
+    true,
   );
 }
 

@@ -2,13 +2,15 @@
  * Collects the records of one page of a bootstrap or a bulk load: in a table with its derived data, or else as items to
  * be merged.
  *
- * A collection is in the table only as a whole, because its summary describes all its elements.
+ * A collection is in the table only as a whole, because its summary describes all its elements. A key with a
+ * conflict is an item, so that the receiver's merge adds it to the conflict index.
  */
 import { Buffer } from 'node:buffer';
 import type { Cursor } from '@kvd/lsm';
 import { TableImageBuilder } from '@kvd/lsm/internal';
 import {
   addressOfStorageKey,
+  conflictUntilMs,
   decodeTrustedRecord,
   FAMILY,
   hashedRecord,
@@ -72,8 +74,11 @@ export class PageBuilder {
   add(cursor: Cursor): void {
     const { key, valueView } = cursor;
     const address = addressOfStorageKey(key, FAMILY.records);
-    if (isElement(address)) this.#addItem(key, cursor.value);
-    else if (this.#isCollection(valueView)) this.#addCollection(cursor, address);
+    if (isElement(address)) return this.#addItem(key, cursor.value);
+    const decoded = this.#plain.read(valueView) ? undefined : decodeTrustedRecord(valueView);
+    if (decoded !== undefined && conflictUntilMs(decoded) > 0) this.#addItem(key, cursor.value);
+    else if (decoded === undefined ? this.#plain.isHeader : isOfCollection(decoded))
+      this.#addCollection(cursor, address);
     else this.#addToTable(key, valueView, address);
   }
 
@@ -103,10 +108,6 @@ export class PageBuilder {
       ...{ collections: this.#collections, newest: this.#newest },
     });
     return { table: this.#table.finish(), records: this.#records, items: this.#items, derived };
-  }
-
-  #isCollection(record: Buffer): boolean {
-    return this.#plain.read(record) ? this.#plain.isHeader : isOfCollection(decodeTrustedRecord(record));
   }
 
   #addCollection(cursor: Cursor, address: Buffer): void {

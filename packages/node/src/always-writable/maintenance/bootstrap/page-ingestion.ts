@@ -33,6 +33,8 @@ import { addShare, type DerivedData } from './derived-data.ts';
 export interface IngestionDependencies extends Omit<ReplicaParts, 'scheduler' | 'clock' | 'hints' | 'rules'> {
   readonly replica: Pick<Replica, 'store'>;
   readonly counting: Recount;
+  /** Called for a table from another node, with the batch that has its derived data. */
+  readonly onFetched?: (slots: readonly number[], batch: WriteBatch) => void;
 }
 
 /** Where a table goes. */
@@ -121,6 +123,7 @@ export class PageIngestion {
       const masks = this.#isWanted ? readMasks() : undefined;
       if (masks === undefined) throw badState('the slots have changed during an ingestion');
       this.#addDerived(batch, this.#hideContested(batch, masks));
+      if (this.#destination.own === undefined) this.#deps.onFetched?.(this.#slots, batch);
     } catch (error) {
       recount();
       throw error;

@@ -23,6 +23,8 @@ export interface KeyCountRequest {
   readonly database: number;
   readonly generation: number;
   readonly timeoutMs: number;
+  /** Counts only the keys with a conflict. */
+  readonly onlyConflicts?: true | undefined;
 }
 
 export type KeyCounterDependencies = MachineDependencies & Pick<RequestEffects, 'mayOverrun'>;
@@ -123,13 +125,19 @@ export class KeyCounter {
     }
     const untilMs = Math.min(count.untilMs, now + TIMEOUT_MS);
     out.wakeAt(untilMs);
-    const { database, generation } = count.request;
+    const { database, generation, onlyConflicts } = count.request;
     count.waiting += byNode.size;
     for (const [node, counted] of byNode) {
       const stream = nextStream();
       this.#questions.set(stream, { count, node, runs: counted, untilMs });
       const [first] = counted as [SlotsOfRun];
-      const page = { fromSlot: first.from, toSlot: first.from, after: NOTHING, limit: 1 };
+      const page = {
+        fromSlot: first.from,
+        toSlot: first.from,
+        after: NOTHING,
+        limit: 1,
+        ...(onlyConflicts && { onlyConflicts }),
+      };
       const remainingMs = Math.max(1, count.untilMs - now);
       out.send(node, { kind: 'scan', stream, header: header(remainingMs), ...page, database, generation, counted });
     }

@@ -55,6 +55,8 @@ export interface ScanRequest {
   readonly limit: number;
   /** The owners leave out the keys that do not match this glob. */
   readonly pattern?: Uint8Array | undefined;
+  /** A key is `live` only if it has a conflict, and `dead` if none of the owners finds one. */
+  readonly onlyConflicts?: true | undefined;
   readonly consistency: Consistency;
 }
 
@@ -177,7 +179,7 @@ export class ScanReader {
     const { out, header } = this.#deps;
     const waiting = [...page.asked].filter(([node, at]) => !page.pages.has(node) && now - at < TIMEOUT_MS).length;
     let missing = page.needed - page.pages.size - waiting;
-    const { place, limit, database, generation, pattern } = page.request;
+    const { place, limit, database, generation, pattern, onlyConflicts } = page.request;
     const range = { fromSlot: place.slot, toSlot: page.toSlot, after: place.after, limit, database, generation };
     for (const node of page.candidates) {
       if (missing <= 0) break;
@@ -191,6 +193,7 @@ export class ScanReader {
         header: header(page.untilMs - now),
         ...range,
         ...(pattern && { pattern }),
+        ...(onlyConflicts && { onlyConflicts }),
       });
     }
   }
@@ -233,7 +236,8 @@ function merge({ pages, toSlot, needed, request }: Page): ScanOutcome {
   for (let least = withLeastAddress(rests); least.length > 0; least = withLeastAddress(rests)) {
     const records = least.map((rest) => rest.pop() as ScannedRecord);
     if (covered.length > 0 && Buffer.compare((records[0] as ScannedRecord).address, covered) > 0) break;
-    keys.push(keyOf(records, needed));
+    const key = keyOf(records, needed);
+    keys.push(request.onlyConflicts && !records.some(({ live }) => live) ? { ...key, state: 'dead' } : key);
   }
   return { status: 'ok', keys, next: nextPlace(covered, toSlot, request.toSlot ?? SLOT_MAX) };
 }

@@ -1,6 +1,6 @@
 /**
  * Puts records into batches, together with their bookkeeping: the sums of their slot (leaf, number of keys) and the
- * entry in the expiry index. Every record is stored through this class, so the counts are always exact.
+ * entries in the expiry and conflict indexes. Every record is stored through this class, so the counts are always exact.
  *
  * A record counts as a key while GET finds a value in it, and until expiry has processed it. For most records the
  * stored bytes show this: expiry strips them. A counter keeps its deltas, so it counts while it has an entry in the
@@ -30,6 +30,7 @@ import {
 } from '@kvd/replication';
 import { addPlainHash, PlainRecord, transientKey, hasOmitted } from '@kvd/replication/internal';
 import { isRequestAddress, REQUEST_KEY_BYTES_MIN } from '../../../key-formats/request-keys.ts';
+import type { ConflictIndex } from './conflict-index.ts';
 import type { DatabaseEngine } from './databases-in-use.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
 import { dropUnapplied } from '../long-writes/unapplied-bundles.ts';
@@ -62,6 +63,7 @@ export interface RecordKeeperDependencies extends DatabaseEngine {
   readonly expiry: ExpiryIndex;
   /** The index of records that have nothing left to read or to expire. */
   readonly over: ExpiryIndex;
+  readonly conflicts: ConflictIndex;
 }
 
 /** Follows the size of one database. A deleted or expired record has size 0. */
@@ -344,6 +346,7 @@ export class RecordKeeper {
     this.forgetExpired();
     this.stores.summaries.forget(slot);
     this.stores.sums.forget(slot);
+    this.stores.conflicts.recount({ from: slot, to: slot });
     this.stores.databases.unsaved();
   }
 
@@ -354,6 +357,7 @@ export class RecordKeeper {
     this.stores.sums.raised(database);
     this.stores.expiry.raised(database);
     this.stores.over.raised(database);
+    this.stores.conflicts.raised(database);
   }
 
   /** Deletes the bookkeeping of older generations, in the batch. */
@@ -361,6 +365,7 @@ export class RecordKeeper {
     this.stores.sums.drop(database, olderThan, batch);
     this.stores.expiry.drop(database, olderThan, batch);
     this.stores.over.drop(database, olderThan, batch);
+    this.stores.conflicts.drop(database, olderThan, batch);
     this.stores.summaries.drop(database, olderThan, batch);
     dropUnapplied(database, olderThan, batch);
   }
@@ -398,6 +403,8 @@ export class RecordKeeper {
       sizeOfShare(address, after),
       after.keys > 0 && after.record ? shownUntilMs(after.record) : 0,
     );
+    if (!ofElement && ((before?.record?.values.length ?? 0) > 1 || (after.record?.values.length ?? 0) > 1))
+      this.stores.conflicts.replace(batch, address, before?.record, after.record);
     if (before?.overSince !== after.overSince) {
       if (before?.overSince !== undefined) over.remove(batch, address, before.overSince);
       if (after.overSince !== undefined) over.put(batch, { address, atMs: after.overSince, endsKey: false });

@@ -37,7 +37,7 @@ import { outlineAt } from './stored-outlines.ts';
 
 export type ScanRange = Pick<
   ScanMessage,
-  'database' | 'generation' | 'fromSlot' | 'toSlot' | 'after' | 'limit' | 'pattern'
+  'database' | 'generation' | 'fromSlot' | 'toSlot' | 'after' | 'limit' | 'pattern' | 'onlyConflicts'
 >;
 
 export interface ScanPage {
@@ -47,9 +47,9 @@ export interface ScanPage {
 }
 
 /** The most records in one page, whatever the request asks for. */
-const PAGE_RECORDS_MAX = 1000;
+export const PAGE_RECORDS_MAX = 1000;
 /** A page ends with the record that exceeds this size. */
-const PAGE_BYTES_MAX = 1024 * 1024;
+export const PAGE_BYTES_MAX = 1024 * 1024;
 /**
  * Records dropped by a FLUSH are skipped one by one until they are compacted. So the first cursor covers only this many
  * slots, and each next one goes twice as far: none takes much longer than those before it. Each cursor may have to read
@@ -69,6 +69,8 @@ export interface RecordScanDependencies {
   readonly scheduler?: Pick<Scheduler, 'isSpent'>;
   /** Whether a collection of this type has a header but no elements. Its key does not exist. */
   readonly isEmptied?: (address: Buffer, type: number) => boolean;
+  /** If set, it decides which records are `live`. */
+  readonly isWanted?: (address: Buffer, record: DottedRecord) => boolean;
 }
 
 interface PageInWork {
@@ -111,7 +113,7 @@ export function scanRecords(dependencies: RecordScanDependencies, range: ScanRan
  * undefined if the slots are done.
  */
 function scanSlots(
-  { engine, seed, isEmptied }: RecordScanDependencies,
+  { engine, seed, isEmptied, isWanted }: RecordScanDependencies,
   range: ScanRange,
   { from, end, page }: { readonly from: Buffer; readonly end: number; readonly page: PageInWork },
   nowMs: number,
@@ -146,9 +148,11 @@ function scanSlots(
       if (!page.match.matches(name)) continue;
     }
     const value = outlineAt(cursor);
-    const record = scanned({ address, hash: recordHash(seed, address, value) }, decodeOutline(value), nowMs);
+    const decoded = decodeOutline(value);
+    const record = scanned({ address, hash: recordHash(seed, address, value) }, decoded, nowMs);
     const isGone = isCollectionType(KEY_TYPES[record.type]) && isEmptied?.(address, record.type) === true;
-    records.push(isGone ? { ...record, live: false } : record);
+    if (isWanted !== undefined) records.push({ ...record, live: isWanted(address, decoded) });
+    else records.push(isGone ? { ...record, live: false } : record);
     page.bytes += key.length + value.length;
   }
   return undefined;

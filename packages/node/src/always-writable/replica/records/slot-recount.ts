@@ -1,6 +1,6 @@
 /**
  * Rebuilds the bookkeeping of a slot that has lost records, by corruption or by a ring change: its sums, summaries and
- * expiry entries. A large slot takes many steps. Meanwhile the records that are not reached yet count for nothing
+ * index entries. A large slot takes many steps. Meanwhile the records that are not reached yet count for nothing
  * (`RecordKeeper.recounted`), so writes can go on.
  */
 import { Buffer } from 'node:buffer';
@@ -20,8 +20,9 @@ import { newSums } from './slot-sums.ts';
 
 /** Resets the bookkeeping to that of an empty slot. */
 export function clearSlot(keeper: RecordKeeper, batch: WriteBatch, slot: number): void {
-  const { databases, sums, summaries } = keeper.stores;
+  const { databases, sums, summaries, conflicts } = keeper.stores;
   summaries.forget(slot);
+  conflicts.clear(slot, batch);
   keeper.forgetSizes(slot);
   keeper.recounted.delete(slot);
   for (const database of databases.list) sums.set(database, slot, newSums(), batch);

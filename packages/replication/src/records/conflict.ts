@@ -1,0 +1,32 @@
+/**
+ * A key has a conflict if KVD.GET shows several values, or a value that GET does not show. The second case is a write
+ * behind a later delete or expiry. KVD.GET refuses a key with a collection or a JSON document among its siblings, so
+ * such a key has no conflict: no command could show its values.
+ */
+import { equalBytes } from '../wire/encoding.ts';
+import { FOREVER_MS } from './deadline.ts';
+import type { DottedRecord } from './record-types.ts';
+import { isString, siblings, winner } from './record.ts';
+
+/** Whether a reader finds a conflict in a key's record at `nowMs`. */
+export function hasConflict(record: DottedRecord, nowMs: number): boolean {
+  const shown = siblings(record, nowMs);
+  const [first] = shown;
+  if (first === undefined || !shown.every(isString)) return false;
+  return shown.length > 1 || !equalBytes(first.bytes, winner(record, nowMs)?.bytes);
+}
+
+/**
+ * Returns the time from which the record has no conflict, because siblings have expired. It is FOREVER_MS if only a
+ * write can end the conflict, and 0 if the record has none at any time.
+ */
+export function conflictUntilMs(record: DottedRecord): number {
+  // A counter has a delta for each coordinator, and deltas alone never conflict.
+  let registers = 0;
+  for (const { delta } of record.values) if (!delta) registers++;
+  if (registers < 2) return 0;
+  const deadlines = new Set(record.values.flatMap(({ deadlines }) => deadlines.map(({ atMs }) => atMs)));
+  const times = [0, ...deadlines].filter((atMs) => atMs < FOREVER_MS).sort((a, b) => a - b);
+  const last = times.findLastIndex((atMs) => hasConflict(record, atMs));
+  return last < 0 ? 0 : (times[last + 1] ?? FOREVER_MS);
+}
