@@ -5,7 +5,6 @@ import { directoryKind, NodeFileSystem } from '@kvd/lsm';
 import { LevelError } from './level-error.ts';
 
 export interface DirectoryOptions {
-  readonly createIfMissing: boolean;
   readonly errorIfExists: boolean;
 }
 
@@ -13,8 +12,8 @@ export interface DirectoryOptions {
 const LEVELDB_CURRENT = /^MANIFEST-\d+\n$/;
 const CURRENT_BYTES_MAX = 64;
 
-/** Throws LEVEL_NOT_SUPPORTED for a LevelDB directory, LSM_IO, and classic-level's errors for the two options. */
-export function checkDirectory(location: string, { createIfMissing, errorIfExists }: DirectoryOptions): void {
+/** Throws LEVEL_NOT_SUPPORTED for a LevelDB directory, LSM_IO, and classic-level's error for `errorIfExists`. */
+export function checkDirectory(location: string, { errorIfExists }: DirectoryOptions): void {
   const kind = directoryKind(location);
   if (kind !== 'missing' && isLevelDb(location)) {
     throw new LevelError(
@@ -23,7 +22,6 @@ export function checkDirectory(location: string, { createIfMissing, errorIfExist
     );
   }
   if (kind === 'engine' && errorIfExists) throw new Error(`${location} exists (errorIfExists is true)`);
-  if (kind !== 'engine' && !createIfMissing) throw new Error(`${location} does not exist (createIfMissing is false)`);
 }
 
 function isLevelDb(location: string): boolean {

@@ -4,6 +4,8 @@ import type { EngineOptions, WriteOptions as EngineWriteOptions } from '@kvd/lsm
 export interface OpenOptions {
   /** Options of @kvd/lsm. They override the classic-level options below. */
   readonly engine?: EngineOptions | undefined;
+  /** The engine's `createIfMissing`. */
+  readonly createIfMissing?: boolean | undefined;
   /** False sets the engine's `codec` to `'none'`. */
   readonly compression?: boolean | undefined;
   /** The engine's `blockCacheSizeBytes`. */
@@ -51,7 +53,8 @@ export function engineOptionsOf(options: OpenOptions): EngineOptions {
     return [[to, Math.min(max, Math.max(min, Math.floor(size)))] as const];
   });
   const codec: EngineOptions = options.compression === false ? { codec: 'none' } : {};
-  return { ...SYNC_LATER, ...Object.fromEntries(sizes), ...codec, ...options.engine };
+  const createIfMissing = options.createIfMissing !== false;
+  return { ...SYNC_LATER, createIfMissing, ...Object.fromEntries(sizes), ...codec, ...options.engine };
 }
 
 export function writeOptionsOf(options: WriteOptions): EngineWriteOptions | undefined {

@@ -41,6 +41,7 @@ describe('opening', () => {
     const classic = { cacheSize: 1000.5, writeBufferSize: 1, maxOpenFiles: Infinity, blockSize: Number.NaN };
     const options = { ...classic, compression: false, maxFileSize: 1, engine: { tableSizeBytes: 2048 } };
     expect(engineOptionsOf(options)).toEqual({
+      createIfMissing: true,
       blockCacheSizeBytes: 1000,
       memtableSizeBytes: 65_536,
       openTablesMax: 50_000,

@@ -40,12 +40,12 @@ export function boundBytesOf(bound: Data | undefined): Buffer | undefined {
   return bound === undefined ? undefined : bytesOf(bound, 'a bound');
 }
 
-type Bounds = { [name in 'gt' | 'gte' | 'lt' | 'lte']?: Data | undefined };
+type Bounds = { [name in 'prefix' | 'gt' | 'gte' | 'lt' | 'lte']?: Data | undefined };
 
 /** The same options with copies of their bounds, for a call that reads them after it has returned. */
 export function withOwnBounds<Options extends Bounds>(options: Options): Options {
   const copies: Bounds = {};
-  for (const name of ['gt', 'gte', 'lt', 'lte'] as const) {
+  for (const name of ['prefix', 'gt', 'gte', 'lt', 'lte'] as const) {
     const bound = options?.[name];
     if (isBytes(bound)) copies[name] = Buffer.from(bound);
   }

@@ -86,6 +86,8 @@ export async function openParts(
   dependencies: EngineDependencies,
   features: number,
 ): Promise<EngineParts> {
+  if (!options.createIfMissing && directoryKind(directory, dependencies.fileSystem) !== 'engine')
+    throw new LsmError('LSM_OPTIONS', `an engine does not exist in ${directory}, and createIfMissing is false`);
   const lock = await takeLock(directory, dependencies, options.readOnly);
   const tasks = new WatchedRunner(dependencies.tasks, dependencies.timers);
   try {

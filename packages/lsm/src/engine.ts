@@ -7,8 +7,9 @@
  * fail with LSM_DURABILITY_LOST.
  */
 import { Buffer } from 'node:buffer';
-import { boundBytesOf, bytesOf, type Data, keyBytesOf, withOwnBounds } from './arguments.ts';
+import { bytesOf, type Data, keyBytesOf, withOwnBounds } from './arguments.ts';
 import { Cursor, type RangeOptions, sequenceOf } from './reads/cursor.ts';
+import { halfOpen, type KeyBounds } from './reads/key-range.ts';
 import { type EngineDependencies, type EngineParts, openParts } from './engine-parts.ts';
 import { makeCheckpoint } from './checkpoint.ts';
 import { RangeCompaction } from './compaction/range-compaction.ts';
@@ -81,7 +82,6 @@ export interface IterateOptions extends RangeOptions {
 const ENTRIES_PER_TURN = 1000;
 const BYTES_PER_TURN = 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
-const ZERO = Buffer.alloc(1);
 
 /** Returns the private components of an engine. It exists for the internal functions in transfer/. */
 export let partsOf: (engine: Engine) => EngineParts;
@@ -113,7 +113,7 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Opens and recovers the directory, and creates it if it is missing.
+   * Opens and recovers the directory, and creates it if it is missing, unless `createIfMissing` is false.
    * On a full disk, the engine's state is `full`: it serves reads, and accepts writes once there is space. A new
    * directory is refused on a full disk.
    * Rejects with LSM_OPTIONS, LSM_LOCKED, LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT, LSM_IO, LSM_NO_SPACE.
@@ -312,9 +312,29 @@ export class Engine implements AsyncDisposable {
   /**
    * Removes all keys from `gte` up to but not including `lt`, in one write. The cost of the write, and its cost for
    * later reads, do not grow with the number of keys.
+   *
+   * An object selects the keys as it does for `iterate`, and may leave either end open: `{ prefix: 'a/' }`,
+   * `{ gte: 'm' }`, or `{}` for all keys.
    */
-  deleteRange(gte: Data, lt: Data, options?: WriteOptions): Promise<void> {
-    return this.#write(() => this.#batch.clear().deleteRange(gte, lt), options);
+  deleteRange(gte: Data, lt: Data, options?: WriteOptions): Promise<void>;
+  deleteRange(range: KeyBounds, options?: WriteOptions): Promise<void>;
+  deleteRange(first: Data | KeyBounds, second?: Data | WriteOptions, options?: WriteOptions): Promise<void> {
+    if (typeof first === 'string' || isBytes(first))
+      return this.#write(() => this.#batch.clear().deleteRange(first, second as Data), options);
+    return this.#write(() => this.#deletionOf(first), second as WriteOptions | undefined);
+  }
+
+  /** A stored range delete has an end, so an open range ends at the last key that exists now. */
+  #deletionOf(range: KeyBounds): WriteBatch {
+    if (range?.constructor !== Object) throw new TypeError('deleteRange needs two keys, or an object with bounds');
+    checkCallOptions('bounds', range);
+    // An unset variable must not widen the range to all keys.
+    for (const [name, bound] of Object.entries(range)) bytesOf(bound as Data, name);
+    const { gte = EMPTY, lt } = halfOpen(range);
+    const batch = this.#batch.clear();
+    if (lt !== undefined) return gte.compare(lt) < 0 ? batch.deleteRange(gte, lt) : batch;
+    using cursor = this.cursor({ gte, reverse: true, fillCache: false });
+    return cursor.next() ? batch.deleteRange(gte, cursor.key).delete(cursor.key) : batch;
   }
 
   /**
@@ -423,13 +443,12 @@ export class Engine implements AsyncDisposable {
    * Without a range, it is rewritten if it holds any garbage.
    */
   compactRange(gte: Data | undefined, lt: Data | undefined): Promise<void>;
-  compactRange(range?: Pick<RangeOptions, 'gte' | 'gt' | 'lte' | 'lt'>): Promise<void>;
+  compactRange(range?: KeyBounds): Promise<void>;
   async compactRange(first?: Data | RangeOptions, second?: Data): Promise<void> {
     const hasKeys = typeof first === 'string' || isBytes(first) || second !== undefined;
     const range: RangeOptions = hasKeys ? { gte: first as Data | undefined, lt: second } : (first ?? {});
     checkCallOptions('range', range);
-    const [gt, gte = gt, lt, lte] = [range.gt, range.gte, range.lt, range.lte].map(boundBytesOf);
-    const limits = { gte: gte && Buffer.from(gte), lt: lt ? Buffer.from(lt) : lte && Buffer.concat([lte, ZERO]) };
+    const limits = halfOpen(range);
     await this.flush();
     const { background, versions, options } = this.#parts;
     const rewritesAll = options.compactionFilterName !== '';

@@ -1,5 +1,6 @@
 /** The public surface of @kvd/lsm. */
 export { Cursor, type RangeOptions } from './reads/cursor.ts';
+export type { KeyBounds } from './reads/key-range.ts';
 export { Engine, type IterateOptions, type ReadOptions, type TextOptions, type WriteOptions } from './engine.ts';
 export type { EngineEvent, EngineListener } from './event-hub.ts';
 export type { CompactionFilter } from './compaction/compaction-filter.ts';

@@ -167,6 +167,12 @@ export interface EngineOptions {
    */
   readonly readOnly?: boolean;
   /**
+   * With false, `open` rejects with LSM_OPTIONS if the directory holds no engine, and creates nothing. A mistyped path
+   * or an unmounted disk then cannot pass for an empty store.
+   * @default true
+   */
+  readonly createIfMissing?: boolean;
+  /**
    * URLs of modules that export a `mergeOperator`, a `compactionFilter`, or both (extensions.ts). They are imported in
    * every thread that needs them. Default: none.
    */
@@ -224,6 +230,7 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
   durability: 'sync',
   spaceReserveBytes: 0,
   readOnly: false,
+  createIfMissing: true,
   extensionModules: [],
   compactionFilterName: '',
   rowCacheSizeBytes: 0,
@@ -275,7 +282,8 @@ export function resolveOptions(options: EngineOptions = {}, memoryLimitBytes?: n
   for (const codec of [resolved.codec].flat()) checkChoice('codec', codec, CODECS);
   if ([resolved.codec].flat().length === 0) refuse('codec', 'must name at least one');
   checkDurability(resolved.durability);
-  if (typeof resolved.readOnly !== 'boolean') refuse('readOnly', 'must be true or false');
+  for (const name of ['readOnly', 'createIfMissing'] as const)
+    if (typeof resolved[name] !== 'boolean') refuse(name, 'must be true or false');
   checkExtensions(resolved);
   if (resolved.level0TablesMax <= resolved.level0CompactionTables * 2) {
     refuse('level0TablesMax', `must be more than twice level0CompactionTables (${resolved.level0CompactionTables})`);
@@ -289,8 +297,22 @@ const CALL_OPTIONS = {
   write: ['durability'],
   verify: ['bytesPerSecond', 'onProgress'],
   table: ['codec', 'blockSizeBytes', 'bloomBitsPerKey'],
-  range: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'fillCache', 'keys', 'values'],
-  iterate: ['gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'fillCache', 'keys', 'values', 'encoding'],
+  bounds: ['prefix', 'gte', 'gt', 'lte', 'lt'],
+  range: ['prefix', 'gte', 'gt', 'lte', 'lt', 'reverse', 'limit', 'snapshot', 'fillCache', 'keys', 'values'],
+  iterate: [
+    'prefix',
+    'gte',
+    'gt',
+    'lte',
+    'lt',
+    'reverse',
+    'limit',
+    'snapshot',
+    'fillCache',
+    'keys',
+    'values',
+    'encoding',
+  ],
 } as const;
 
 /**

@@ -5,17 +5,12 @@ import { copyOf } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import type { Health } from '../health.ts';
 import type { Found, VisibleIterator } from '../iterator/visible-iterator.ts';
+import { halfOpen, type KeyBounds } from './key-range.ts';
 import type { ReadPath } from './read-path.ts';
 import type { Snapshot, SnapshotList } from './snapshot.ts';
 import type { Tree, TreeView } from './tree.ts';
 
-export interface RangeOptions {
-  /** At or above this key. If both `gte` and `gt` are given, the narrower counts. */
-  readonly gte?: Data | undefined;
-  readonly gt?: Data | undefined;
-  /** At or below this key. If both `lte` and `lt` are given, the narrower counts. */
-  readonly lte?: Data | undefined;
-  readonly lt?: Data | undefined;
+export interface RangeOptions extends KeyBounds {
   /** From the last key to the first. @default false */
   readonly reverse?: boolean;
   /** Entries at most, whichever way the walk goes; -1 and Infinity are no limit. @default -1 */
@@ -40,11 +35,12 @@ export interface CursorDependencies {
  * holds memory and files until it is closed.
  *
  *     while (cursor.next()) use(cursor.key, cursor.value);
+ *     for (const [key, value] of cursor) use(key, value);
  *
  * It goes both ways; to turn round costs a seek. "First", "before" and "beyond" are meant in walking order: with `reverse` the
  * last key is the first.
  */
-export class Cursor implements Disposable {
+export class Cursor implements Disposable, Iterable<[Buffer, Buffer]> {
   readonly #dependencies: CursorDependencies;
   readonly #view: TreeView;
   readonly #walk: VisibleIterator;
@@ -64,8 +60,11 @@ export class Cursor implements Disposable {
 
   /** Throws TypeError if a bound is neither bytes nor a string, RangeError for an invalid limit. */
   constructor(options: RangeOptions, dependencies: CursorDependencies) {
-    const { gte, gt, lte, lt, reverse = false, limit = -1, snapshot } = options;
-    const bounds = { gte: boundBytesOf(gte), gt: boundBytesOf(gt), lte: boundBytesOf(lte), lt: boundBytesOf(lt) };
+    const { prefix, gte, gt, lte, lt, reverse = false, limit = -1, snapshot } = options;
+    const bounds =
+      prefix === undefined
+        ? { gte: boundBytesOf(gte), gt: boundBytesOf(gt), lte: boundBytesOf(lte), lt: boundBytesOf(lt) }
+        : halfOpen(options);
     if (limit !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(limit) || limit < -1)) {
       const found = typeof limit === 'string' ? `'${limit}'` : limit;
       throw new RangeError(`limit must be an integer from 0, or -1 for none; found ${found}`);
@@ -195,6 +194,18 @@ export class Cursor implements Disposable {
     this.#place = 'end';
     this.#dependencies.tree.release(this.#view);
     this.#dependencies.onClosed(this);
+  }
+
+  /**
+   * Yields the remaining entries, as `next` does. The end of the loop closes the cursor, also after a `break` or an
+   * exception.
+   */
+  *[Symbol.iterator](): Generator<[key: Buffer, value: Buffer], void> {
+    try {
+      while (this.next()) yield [this.key, this.value];
+    } finally {
+      this.close();
+    }
   }
 
   [Symbol.dispose](): void {
