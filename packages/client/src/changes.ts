@@ -1,5 +1,6 @@
 /** KVD.CHANGES: the changes of a consistent database, as an iterator. */
 import { Buffer } from 'node:buffer';
+import { BYTES, checkOptions, FLAG, FUNCTION, type OptionRules, TEXT } from './option-rules.ts';
 
 /** An effect, as a Redis command that would repeat it. */
 export interface Change {
@@ -44,6 +45,13 @@ export interface ChangesClient {
   sendCommand(args: (string | Buffer)[], options?: { typeMapping?: Record<number, unknown> }): Promise<unknown>;
 }
 
+const RULES: OptionRules<ChangesOptions> = {
+  from: TEXT,
+  match: BYTES,
+  follow: FLAG,
+  signal: { expected: 'an AbortSignal', accepts: (value) => value instanceof AbortSignal },
+  onPosition: FUNCTION,
+};
 const BLOCK_MS = 1000;
 /** Bulk strings, whose type byte is `$`, come as Buffers. */
 const AS_BUFFERS = { typeMapping: { 36: Buffer } };
@@ -53,6 +61,7 @@ const AS_BUFFERS = { typeMapping: { 36: Buffer } };
  * its own. It throws the error `GONE` if the position is no longer kept.
  */
 export async function* changes(client: ChangesClient, options: ChangesOptions = {}): AsyncGenerator<ChangeEntry, void> {
+  checkOptions(options, RULES);
   const { from = '$', match, follow = true, signal, onPosition } = options;
   const rest = [...(follow ? ['BLOCK', `${BLOCK_MS}`] : []), ...(match === undefined ? [] : ['MATCH', match])];
   for (let position = from; !signal?.aborted;) {

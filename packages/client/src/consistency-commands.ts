@@ -1,5 +1,14 @@
 /** KVD.WITH and KVD.SESSION: how many replicas, for one command or for all of a connection. */
-import { type ConsistencyOptions, consistencyWords, type Preset, type RequestOptions } from './consistency.ts';
+import { pushCommand } from './command-keys.ts';
+import {
+  CONSISTENCY_RULES,
+  type ConsistencyOptions,
+  consistencyWords,
+  type Preset,
+  type RequestOptions,
+  withWords,
+} from './consistency.ts';
+import { checkOptions, FLAG, TEXT } from './option-rules.ts';
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { countsOf, fieldsOf, listOf } from './reply-shapes.ts';
 
@@ -30,17 +39,10 @@ export type SessionSettings = {
 
 const withConsistency = {
   IS_READ_ONLY: false,
-  /** The key stands right behind the command's name, as in nearly every command of Redis. The reply is the command's own. */
-  parseCommand(
-    parser: CommandParser,
-    options: RequestOptions,
-    command: string,
-    key: RedisArgument,
-    ...args: readonly RedisArgument[]
-  ) {
-    parser.push('KVD.WITH', ...consistencyWords(options), command);
-    parser.pushKey(key);
-    parser.push(...args);
+  /** Takes the command as the words that are sent. The reply is the command's own. */
+  parseCommand(parser: CommandParser, options: RequestOptions, command: string, ...args: readonly RedisArgument[]) {
+    parser.push(...withWords(options));
+    pushCommand(parser, [command, ...args]);
   },
   transformReply: (reply: unknown): unknown => reply,
 } as const;
@@ -49,12 +51,15 @@ const withConsistency = {
  * The types allow two changes in one object. Both are sent, so that the node refuses them and neither is silently
  * dropped.
  */
-function sessionWords(change: SessionChange): readonly string[] {
+export function sessionWords(change: SessionChange): readonly string[] {
   if (change === 'reset') return ['RESET'];
+  checkOptions(change, { ...CONSISTENCY_RULES, preset: TEXT, causal: FLAG, ordered: FLAG });
+  const { preset, causal, ordered } = change as { preset?: Preset; causal?: boolean; ordered?: boolean };
   const words = consistencyWords(change as ConsistencyOptions);
-  if ('causal' in change) words.unshift('CAUSAL', change.causal ? 'ON' : 'OFF');
-  if ('ordered' in change) words.unshift('ORDERED', change.ordered ? 'ON' : 'OFF');
-  if ('preset' in change) words.unshift('PRESET', change.preset);
+  if (causal !== undefined) words.unshift('CAUSAL', causal ? 'ON' : 'OFF');
+  if (ordered !== undefined) words.unshift('ORDERED', ordered ? 'ON' : 'OFF');
+  if (preset !== undefined) words.unshift('PRESET', preset);
+  if (words.length === 0) throw new TypeError("the change is empty; name a setting, or pass 'reset'");
   return words;
 }
 

@@ -1,4 +1,5 @@
 /** What a request asks of its replicas, and the words that say it: KVD.WITH and KVD.SESSION take the same ones. */
+import { COUNT, checkOptions, type OptionRules, oneOf, TEXT } from './option-rules.ts';
 
 /** An option that is left out takes its value from the session and the keyspace. */
 export interface ConsistencyOptions {
@@ -29,10 +30,26 @@ export interface ConsistencyOptions {
 /** R, W, PR, PW, DW and durability under one name: docs/manual/reference/commands.md, "KVD.SESSION". */
 export type Preset = 'quorum' | 'fast-read' | 'fast-write' | 'eventual' | 'one-of-n' | 'local-quorum' | 'each-quorum';
 
-/** Options of one request: how many replicas, and a name under which a counter counts it once. */
+/** Options of one request: how many replicas, and an id under which a write takes effect once. */
 export interface RequestOptions extends ConsistencyOptions {
-  /** 1 to 64 bytes. INCR and similar commands take effect once per id, however often they are sent. */
+  /** 1 to 64 bytes. A write takes effect once per id, however often it is repeated within two minutes. */
   readonly requestId?: string;
+}
+
+export const CONSISTENCY_RULES: OptionRules<ConsistencyOptions> = {
+  ...{ n: COUNT, r: COUNT, w: COUNT, pr: COUNT, pw: COUNT, dw: COUNT, timeoutMs: COUNT },
+  mode: oneOf('strict', 'sloppy'),
+  durability: oneOf('memory', 'os', 'interval', 'sync'),
+  datacenters: oneOf('local', 'each', 'all'),
+  decisions: oneOf('exact', 'local'),
+};
+export const REQUEST_RULES: OptionRules<RequestOptions> = { ...CONSISTENCY_RULES, requestId: TEXT };
+
+/** Returns `KVD.WITH …`, or nothing if no option needs it. Throws TypeError if `options` break the command's rules. */
+export function withWords(options: RequestOptions = {}, rules: OptionRules<RequestOptions> = REQUEST_RULES): string[] {
+  checkOptions(options, rules);
+  const words = consistencyWords(options);
+  return words.length === 0 ? words : ['KVD.WITH', ...words];
 }
 
 const WORDS = { n: 'N', r: 'R', w: 'W', pr: 'PR', pw: 'PW', dw: 'DW', timeoutMs: 'TIMEOUT' } as const;

@@ -2,6 +2,7 @@
  * KVD.EXPLAIN: what was done for a command, and by whom. Field for field as docs/internals/tool-commands.md has it,
  * in camelCase.
  */
+import { pushCommand } from './command-keys.ts';
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { fieldsOf, listOf, numberOrNull, textOrNull } from './reply-shapes.ts';
 
@@ -76,11 +77,9 @@ export type ExplainedStep = {
 
 const explain = {
   IS_READ_ONLY: false,
-  /** The key, if the command has one, stands right behind its name. */
-  parseCommand(parser: CommandParser, command: string, key?: RedisArgument, ...args: readonly RedisArgument[]) {
-    parser.push('KVD.EXPLAIN', command);
-    if (key !== undefined) parser.pushKey(key);
-    parser.push(...args);
+  parseCommand(parser: CommandParser, command: string, ...args: readonly RedisArgument[]) {
+    parser.push('KVD.EXPLAIN');
+    pushCommand(parser, [command, ...args]);
   },
   transformReply(reply: unknown): Explanation {
     const fields = fieldsOf(reply);

@@ -1,5 +1,6 @@
 /** KVD.KEYSPACE: settings for keys by their prefix, at all members of the cluster. */
-import { type ConsistencyOptions, consistencyWords, type Preset } from './consistency.ts';
+import { CONSISTENCY_RULES, type ConsistencyOptions, consistencyWords, type Preset } from './consistency.ts';
+import { BYTES, COUNT, checkOptions, type OptionRules, oneOf, TEXT } from './option-rules.ts';
 import type { BlobStringReply, CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { countsOf, fieldsOf, listOf } from './reply-shapes.ts';
 
@@ -50,9 +51,20 @@ export type KeyspaceChanged = {
   readonly missing: string[];
 };
 
+const CHANGE_RULES: OptionRules<KeyspaceChange> = {
+  ...CONSISTENCY_RULES,
+  n: {
+    expected: 'a whole number, or an object with one for each data centre',
+    accepts: (n) => (n instanceof Object ? Object.values(n) : [n]).every(COUNT.accepts),
+  },
+  rule: oneOf('siblings', 'lww'),
+  preset: TEXT,
+};
+
 function pushTarget(parser: CommandParser, target: KeyspaceTarget): void {
   if (target === 'default') parser.push('DEFAULT');
-  else parser.push('PREFIX', target.prefix);
+  else if (BYTES.accepts(target?.prefix)) parser.push('PREFIX', target.prefix);
+  else throw new TypeError("a keyspace is { prefix: '…' } or 'default'");
 }
 
 function copiesWord(n: NonNullable<KeyspaceChange['n']>): string {
@@ -73,7 +85,8 @@ const keyspaces = {
 const keyspaceOf = {
   IS_READ_ONLY: true,
   parseCommand(parser: CommandParser, key: RedisArgument) {
-    parser.push('KVD.KEYSPACE', 'SHOW', key);
+    parser.push('KVD.KEYSPACE', 'SHOW');
+    parser.pushKey(key);
   },
   transformReply: (reply: unknown): Keyspace => keyspaceFrom(reply),
 } as const;
@@ -81,6 +94,7 @@ const keyspaceOf = {
 const setKeyspace = {
   IS_READ_ONLY: false,
   parseCommand(parser: CommandParser, target: KeyspaceTarget, change: KeyspaceChange) {
+    checkOptions(change, CHANGE_RULES);
     parser.push('KVD.KEYSPACE', 'SET');
     pushTarget(parser, target);
     const { n, ...others } = change;

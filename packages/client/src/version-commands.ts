@@ -1,5 +1,6 @@
 /** KVD.GET KVD.PUT KVD.DEL KVD.SIBLINGS: every value of a key, and writes that replace what their writer has seen. */
-import { consistencyWords, type RequestOptions } from './consistency.ts';
+import { REQUEST_RULES, type RequestOptions, withWords } from './consistency.ts';
+import { COUNT, FLAG, type OptionRules, TEXT } from './option-rules.ts';
 import type { BlobStringReply, CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { fieldsOf, listOf, numberOrNull, textOrNull } from './reply-shapes.ts';
 
@@ -22,6 +23,8 @@ export type PutOptions = RequestOptions & {
   readonly ex?: number;
   /** Lifetime in milliseconds. */
   readonly px?: number;
+  /** Keeps the key's deadline. Without this or a lifetime, the value never expires. */
+  readonly keepTtl?: boolean;
 };
 
 export type DelOptions = RequestOptions & {
@@ -36,6 +39,9 @@ export type Sibling = {
   readonly node: string | null;
   readonly timeMs: number;
   readonly bytes: number;
+  /** `delta` is a member's share of a counter, and `collection` is the header of a hash, list, set or the like. */
+  readonly kind: 'value' | 'tombstone' | 'delta' | 'collection';
+  /** True for a tombstone. */
   readonly deleted: boolean;
   /** Milliseconds since 1970; null: never. */
   readonly expiresMs: number | null;
@@ -43,11 +49,8 @@ export type Sibling = {
 
 export type SiblingList = { readonly context: string; readonly vector: string; readonly siblings: Sibling[] };
 
-/** Puts `KVD.WITH …` before a command when options ask for it. */
-function pushWith(parser: CommandParser, options: RequestOptions | undefined): void {
-  const words = options === undefined ? [] : consistencyWords(options);
-  if (words.length > 0) parser.push('KVD.WITH', ...words);
-}
+const DEL_RULES: OptionRules<DelOptions> = { ...REQUEST_RULES, context: TEXT };
+const PUT_RULES: OptionRules<PutOptions> = { ...DEL_RULES, ex: COUNT, px: COUNT, keepTtl: FLAG };
 
 function pushContext(parser: CommandParser, context: string | undefined): void {
   if (context !== undefined) parser.push('CONTEXT', context);
@@ -56,8 +59,7 @@ function pushContext(parser: CommandParser, context: string | undefined): void {
 const get = {
   IS_READ_ONLY: true,
   parseCommand(parser: CommandParser, key: RedisArgument, options?: RequestOptions) {
-    pushWith(parser, options);
-    parser.push('KVD.GET');
+    parser.push(...withWords(options), 'KVD.GET');
     parser.pushKey(key);
   },
   transformReply(reply: [unknown, BlobStringReply[]]): Versions {
@@ -69,13 +71,13 @@ const get = {
 const put = {
   IS_READ_ONLY: false,
   parseCommand(parser: CommandParser, key: RedisArgument, value: RedisArgument, options: PutOptions = {}) {
-    pushWith(parser, options);
-    parser.push('KVD.PUT');
+    parser.push(...withWords(options, PUT_RULES), 'KVD.PUT');
     parser.pushKey(key);
     parser.push(value);
     pushContext(parser, options.context);
     if (options.ex !== undefined) parser.push('EX', String(options.ex));
     if (options.px !== undefined) parser.push('PX', String(options.px));
+    if (options.keepTtl === true) parser.push('KEEPTTL');
   },
   /** The returned context covers this write and all before it, but not the siblings that it left. */
   transformReply: (reply: unknown): string => String(reply),
@@ -84,8 +86,10 @@ const put = {
 const del = {
   IS_READ_ONLY: false,
   parseCommand(parser: CommandParser, key: RedisArgument, options: DelOptions = {}) {
-    pushWith(parser, options);
-    parser.push('KVD.DEL');
+    // Without its context, the command would also delete values that the caller has not seen.
+    if (Object.hasOwn(Object(options), 'context') && options.context === undefined)
+      throw new TypeError('the context is undefined; leave the option out to delete every value');
+    parser.push(...withWords(options, DEL_RULES), 'KVD.DEL');
     parser.pushKey(key);
     pushContext(parser, options.context);
   },
@@ -95,8 +99,7 @@ const del = {
 const siblings = {
   IS_READ_ONLY: true,
   parseCommand(parser: CommandParser, key: RedisArgument, options?: RequestOptions) {
-    pushWith(parser, options);
-    parser.push('KVD.SIBLINGS');
+    parser.push(...withWords(options), 'KVD.SIBLINGS');
     parser.pushKey(key);
   },
   transformReply(reply: unknown): SiblingList {
@@ -111,12 +114,14 @@ const siblings = {
 
 function siblingOf(reply: unknown): Sibling {
   const fields = fieldsOf(reply);
+  const kind = String(fields['kind']) as Sibling['kind'];
   return {
     dot: String(fields['dot']),
     node: textOrNull(fields['node']),
     timeMs: Number(fields['time-ms']),
     bytes: Number(fields['bytes']),
-    deleted: Number(fields['deleted']) === 1,
+    kind,
+    deleted: kind === 'tombstone',
     expiresMs: numberOrNull(fields['expires-ms']),
   };
 }

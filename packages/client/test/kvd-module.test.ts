@@ -1,26 +1,7 @@
-import { createClient, RESP_TYPES } from '@redis/client';
-import { afterEach, expect, test } from 'vitest';
-import { kvdModule } from '../src/index.ts';
-import { bulk, resp3, startRespServer } from './resp-server.ts';
-
-const stops: (() => unknown)[] = [];
-afterEach(async () => {
-  for (const stop of stops.splice(0).reverse()) await stop();
-});
-
-async function connect(answers: Readonly<Record<string, string>>) {
-  const server = await startRespServer(answers);
-  stops.push(server.stop);
-  const client = createClient({
-    modules: { kvd: kvdModule },
-    socket: { port: server.port, host: '127.0.0.1' },
-    disableClientInfo: true,
-    maintNotifications: 'disabled',
-  });
-  await client.connect();
-  stops.push(() => client.destroy());
-  return { client, asked: server.asked };
-}
+import { RESP_TYPES } from '@redis/client';
+import { expect, test } from 'vitest';
+import { changes, kvdModule } from '../src/index.ts';
+import { bulk, connect, resp3 } from './resp-server.ts';
 
 test('get answers the context and every sibling', async () => {
   const { client } = await connect({ 'KVD.GET k': resp3(['ctx', ['a', 'b']]), 'KVD.GET gone': resp3(['c0', []]) });
@@ -42,7 +23,7 @@ test('put, del and siblings say context, lifetime and consistency in the words o
   const list = {
     context: 'c',
     vector: '{a:1}',
-    siblings: [{ dot: 'a:1', node: null, 'time-ms': 5, bytes: 3, deleted: 1 }],
+    siblings: [{ dot: 'a:1', node: null, 'time-ms': 5, bytes: 3, kind: 'tombstone' }],
   };
   const { client, asked } = await connect({
     'KVD.PUT k v': bulk('c1'),
@@ -54,7 +35,9 @@ test('put, del and siblings say context, lifetime and consistency in the words o
   expect(await client.kvd.put('k', 'v', { context: 'c1', px: 500, w: 3, mode: 'strict' })).toBe('c2');
   expect(await client.kvd.del('k', { context: 'c2' })).toBe('c3');
   const { siblings } = await client.kvd.siblings('k');
-  expect(siblings).toEqual([{ dot: 'a:1', node: null, timeMs: 5, bytes: 3, deleted: true, expiresMs: null }]);
+  expect(siblings).toEqual([
+    { dot: 'a:1', node: null, timeMs: 5, bytes: 3, kind: 'tombstone', deleted: true, expiresMs: null },
+  ]);
   expect(asked).toHaveLength(5);
 });
 
@@ -163,4 +146,44 @@ test('members, locate and stats are read from the JSON of the node', async () =>
 test('an error of the node rejects with its own words', async () => {
   const { client } = await connect({ 'KVD.GET k': '-NOREPLICAS kvd: read 1 of R=2\r\n' });
   await expect(client.kvd.get('k')).rejects.toThrow('NOREPLICAS kvd: read 1 of R=2');
+});
+
+test('the key prefix reaches every key behind with and explain, and the key of keyspaceOf', async () => {
+  const { client, asked } = await connect({}, { keyPrefix: 'p:' });
+  await Promise.allSettled([
+    client.kvd.with({ w: 3 }, 'del', 'a', 'b'),
+    client.kvd.with({}, 'SORT', 'a', 'BY', 'w*', 'GET', '#', 'GET', 'o*', 'STORE', 'b'),
+    client.kvd.explain('KVD.WITH', 'R', '1', 'STRICT', 'MSET', 'a', '1', 'b', '2'),
+    client.kvd.keyspaceOf('a'),
+  ]);
+  expect(asked.slice(1)).toEqual([
+    'KVD.WITH W 3 del p:a p:b',
+    'SORT p:a BY p:w* GET # GET p:o* STORE p:b',
+    'KVD.EXPLAIN KVD.WITH R 1 STRICT MSET p:a 1 p:b 2',
+    'KVD.KEYSPACE SHOW p:a',
+  ]);
+});
+
+test('wrong options are refused before anything is sent', async () => {
+  const { client, asked } = await connect({});
+  const wrong = (options: unknown) => options as never;
+  const { kvd } = client;
+  await expect(kvd.put('k', 'v', wrong({ EX: 100 }))).rejects.toThrow('the option EX is unknown; write it as ex');
+  const calls = [
+    kvd.del('k', wrong('a context')),
+    kvd.del('k', wrong({ context: undefined })),
+    kvd.del('k', wrong({ ex: 1 })),
+    kvd.put('k', 'v', wrong({ keepTtl: 'yes' })),
+    kvd.get('k', wrong({ context: 'c' })),
+    kvd.siblings('k', wrong(null)),
+    kvd.with(wrong({ mode: 'del' }), 'GET', 'k'),
+    kvd.setSession(wrong({ causal: 'off' })),
+    kvd.setSession(wrong({ requestId: 'id' })),
+    kvd.setSession({}),
+    kvd.setKeyspace(wrong('cache:'), { r: 1 }),
+    kvd.setKeyspace('default', wrong({ R: 1 })),
+    changes(client, wrong({ pattern: 'a*' })).next(),
+  ];
+  for (const result of await Promise.allSettled(calls)) expect(result).toMatchObject({ reason: expect.any(TypeError) });
+  expect(asked).toHaveLength(1);
 });

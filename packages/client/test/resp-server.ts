@@ -1,16 +1,24 @@
 import { type AddressInfo, createServer } from 'node:net';
+import { createClient } from '@redis/client';
+import { onTestFinished } from 'vitest';
+import { kvdModule } from '../src/index.ts';
 
-/** A RESP3 server that answers from a table keyed by the whole command line; records what it was asked. */
-export async function startRespServer(answers: Readonly<Record<string, string>>) {
+/** A table keyed by the whole command line, or a function of it. The function's null closes the connection. */
+export type Answers = Readonly<Record<string, string>> | ((line: string) => string | null);
+
+/** A RESP3 server that answers as it is told, and records what it was asked. */
+async function startRespServer(answers: Answers) {
+  const answerTo =
+    typeof answers === 'function' ? answers : (line: string) => answers[line] ?? '-ERR unknown command\r\n';
   const asked: string[] = [];
   const server = createServer((socket) => {
     socket.on('error', () => {});
     socket.on('data', (chunk) => {
       for (const line of commandLines(chunk.toString('latin1'))) {
         asked.push(line);
-        socket.write(
-          line.startsWith('HELLO') ? '%1\r\n+proto\r\n:3\r\n' : (answers[line] ?? '-ERR unknown command\r\n'),
-        );
+        const answer = line.startsWith('HELLO') ? '%1\r\n+proto\r\n:3\r\n' : answerTo(line);
+        if (answer === null) return void socket.destroy();
+        socket.write(answer);
       }
     });
   });
@@ -18,6 +26,24 @@ export async function startRespServer(answers: Readonly<Record<string, string>>)
   const { port } = server.address() as AddressInfo;
   const stop = () => new Promise<void>((resolve) => void server.close(() => resolve()));
   return { port, asked, stop };
+}
+
+/** A client of a new server. Both end with the test. `asked` begins with HELLO. */
+export async function connect(answers: Answers, options: { readonly keyPrefix?: string } = {}) {
+  const server = await startRespServer(answers);
+  const client = createClient({
+    ...options,
+    modules: { kvd: kvdModule },
+    socket: { port: server.port, host: '127.0.0.1', reconnectStrategy: 1 },
+    disableClientInfo: true,
+    maintNotifications: 'disabled',
+  }).on('error', () => {});
+  await client.connect();
+  onTestFinished(async () => {
+    if (client.isOpen) client.destroy();
+    await server.stop();
+  });
+  return { client, asked: server.asked };
 }
 
 export function bulk(text: string): string {

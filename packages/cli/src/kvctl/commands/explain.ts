@@ -15,7 +15,7 @@ export async function runExplain(
   key: string | undefined,
   args: readonly string[],
 ): Promise<number> {
-  const explanation = await context.connection.kvd.explain(command, key, ...args);
+  const explanation = await context.connection.kvd.explain(command, ...(key === undefined ? [] : [key]), ...args);
   const { reply, error, us, requests, consistent, transaction } = explanation;
   const answer = error === null ? replyText(reply, shown) : `error: ${error}`;
   const lines = formatTable([
