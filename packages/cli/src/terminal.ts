@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { fchmodSync, fstatSync } from 'node:fs';
+import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EXIT_CODES } from './exit-codes.ts';
@@ -16,6 +17,10 @@ export interface Terminal {
   keepOutputPrivate?(): void;
   /** All of standard input, to its end. */
   input?(): Promise<Buffer>;
+  /** Standard input, for more than fits into memory. */
+  inputStream?(): Readable;
+  /** Asks the user, and resolves with the answer. Undefined if nobody is at the terminal. */
+  ask?(question: string): Promise<string | undefined>;
   /** Calls back at the first Ctrl-C instead of ending; answers a function that puts things back. */
   onInterrupt?(callback: () => void): () => void;
   /** The exit code of a command that ends without an exception. */
@@ -34,6 +39,8 @@ export const processTerminal: Terminal = {
   outRaw: (bytes) => void process.stdout.write(bytes),
   keepOutputPrivate,
   input: () => buffer(process.stdin),
+  inputStream: () => process.stdin,
+  ask,
   onInterrupt: (callback) => {
     process.once('SIGINT', callback);
     return () => void process.off('SIGINT', callback);
@@ -48,6 +55,14 @@ export const processTerminal: Terminal = {
     return process.stdout.destroyed || process.stdout.writableEnded;
   },
 };
+
+async function ask(question: string): Promise<string | undefined> {
+  if (!process.stdin.isTTY || !process.stderr.isTTY) return undefined;
+  const { createInterface } = await import('node:readline/promises');
+  using lines = createInterface({ input: process.stdin, output: process.stderr });
+  // Ctrl-C and Ctrl-D reject the question.
+  return await lines.question(question).catch(() => '');
+}
 
 function keepOutputPrivate(): void {
   const stats = fstatSync(process.stdout.fd);

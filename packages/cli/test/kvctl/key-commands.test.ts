@@ -152,7 +152,7 @@ test('explain of a command that failed exits with 1 and still shows what was don
 test('-n selects the database, KVCTL_DATABASE too, and a flag wins', async () => {
   const answers = { 'SELECT 3': '+OK\r\n', 'GET k': bulk('v') };
   const { exitCode, output, asked } = await runKvctl(answers, '-n', '3', 'get', 'k');
-  expect({ exitCode, asked }).toEqual({ exitCode: 0, asked: ['SELECT 3', 'GET k'] });
+  expect({ exitCode, asked }).toEqual({ exitCode: 0, asked: ['SELECT 3', 'GET k', 'KVD.GET k'] });
   expect(output).toEqual(['v']);
   const refused = await runAlone({ KVCTL_DATABASE: '16' }, 'get', 'k');
   expect(refused.exitCode).toBe(2);

@@ -45,15 +45,34 @@ export async function runPut(command: CommandContext, { key, value }: KeyValue, 
   return EXIT_CODES.ok;
 }
 
-/** `kvctl del KEY`: DEL; with `--context` it is KVD.DEL, which deletes what the token's reader has seen. */
-export async function runDel(command: CommandContext, key: string, flags: Flags): Promise<number> {
+/**
+ * `kvctl del KEY…` and `kvctl del --match PATTERN`: DEL. With `--context` it is KVD.DEL, which deletes what the token's
+ * reader has seen.
+ */
+export async function runDel(
+  command: CommandContext,
+  typed: string | readonly string[],
+  flags: Flags,
+): Promise<number> {
   const { connection } = command;
+  const keys = [...new Set([typed].flat())];
+  const [key] = keys;
+  if ((key === undefined) === (flags['match'] === undefined))
+    throw new CliError('CLI_BAD_USAGE', 'name either keys or --match PATTERN');
+  if (flags['context'] !== undefined && keys.length !== 1)
+    throw new CliError('CLI_BAD_USAGE', 'a context belongs to one key, so --context needs exactly one');
+  if (key === undefined) {
+    const { deleteMatching } = await import('../transfer/delete-matching.ts');
+    return deleteMatching(command, String(flags['match']), flags['yes'] === true);
+  }
   if (flags['context'] !== undefined) {
     const context = await connection.kvd.del(key, { context: String(flags['context']) });
     print(command, { key, result: 'OK', context }, ['OK', `context  ${context}`]);
     return EXIT_CODES.ok;
   }
-  if ((await connection.command('DEL', key)) === 0) return notFound(command, key);
-  print(command, { key, found: true }, ['deleted']);
-  return EXIT_CODES.ok;
+  const deleted = Number(await connection.command('DEL', ...keys));
+  if (keys.length > 1) print(command, { deleted }, [`deleted ${deleted} of ${keys.length} keys`]);
+  else if (deleted === 0) return notFound(command, key);
+  else print(command, { key, found: true }, ['deleted']);
+  return deleted === keys.length ? EXIT_CODES.ok : EXIT_CODES.notFound;
 }

@@ -7,7 +7,7 @@ import { type Ask, elementsOf, withExpiry } from './reply-elements.ts';
 import { streamPages } from '../streams.ts';
 import { openValue } from './value-reader.ts';
 
-export interface StoredKey extends Omit<KeyData, 'elements'> {
+export interface StoredKey extends Omit<KeyData, 'elements' | 'laterSiblings'> {
   /**
    * Yields each element that exists throughout, and never an empty page. Ends early if the key is deleted or changes
    * its type meanwhile.
@@ -19,13 +19,15 @@ type Pages = StoredKey['pages'];
 
 const PAGE_KEYS = 500;
 
-/** Yields each key that exists throughout at least once, except staged keys. */
+/** Yields each key that exists throughout at least once, except staged keys. `type` is that of SCAN. */
 export async function* scanCluster(
   client: ClusterClient,
   databases: Iterable<number>,
   pattern?: string,
+  type?: 'siblings',
 ): AsyncGenerator<readonly KeyName[]> {
   const options = ['COUNT', String(PAGE_KEYS), ...(pattern === undefined ? [] : ['MATCH', pattern])];
+  if (type !== undefined) options.push('TYPE', type);
   for (const database of databases) {
     let cursor = '0';
     do {
