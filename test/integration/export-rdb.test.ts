@@ -144,8 +144,8 @@ test('documents and winning siblings come back from each format, of a cluster an
   const [contents, backup] = [await contentsOf(cluster.port), join(directory, 'backup')];
   await succeeds('backup', backup);
   for (const format of [
-    ['--target', 'redis-8'],
-    ['--target', 'redis-8.8'],
+    ['--target', 'redis-8', '--drop-siblings'],
+    ['--target', 'redis-8.8', '--drop-siblings'],
     ['--format', 'resp'],
     ['--format', 'ndjson'],
   ])

@@ -47,9 +47,13 @@ export class InputFiles {
 
 /** Windows tools write UTF-16, with a byte order mark. Bytes that are not valid become U+FFFD. */
 export function decodeText(bytes: Buffer): string {
-  const mark = bytes.toString('hex', 0, 2);
-  if (mark === 'fffe') return new TextDecoder('utf-16le').decode(bytes);
-  return new TextDecoder(mark === 'feff' ? 'utf-16be' : 'utf-8').decode(bytes);
+  return new TextDecoder(encodingOf(bytes)).decode(bytes);
+}
+
+/** The encoding of a text that begins with these bytes. */
+export function encodingOf(start: Buffer): string {
+  const mark = start.toString('hex', 0, 2);
+  return mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8';
 }
 
 /**

@@ -169,8 +169,12 @@ test.each([...KINDS, ['confined', {}]])(
     const [oldest, ...laterSiblings] = items(3);
     const data = { type: 'string', expiresAtMs: 1, elements: () => [oldest], laterSiblings };
     const target = { port, user: 'app', password: 'secret' };
+    if (settings.consistentDatabases) {
+      const { failures } = await replace(target, data);
+      expect([failures[0].reason, await say('TYPE k')]).toEqual([expect.stringContaining('has siblings'), 'list']);
+      return;
+    }
     expect([(await replace(target, data)).written, await say('GET k'), await say('TTL k')]).toEqual([1, '2', '-1']);
-    if (settings.consistentDatabases) return;
     await replace(target, { ...data, laterSiblings: [...laterSiblings, { ...oldest, expiresAtMs: 1 }] });
     await expect.poll(async () => `${await say('GET k')} ${await say('KVD.GET k')}`).toMatch(/^null [^,]+,1,2$/);
   },

@@ -73,6 +73,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
       'set: keep a log of the changes of a consistent database this long; off ends it',
     )
     .option('--changes-max-bytes <size>', 'set: limit one copy of that log to this size (default: 1GiB)')
+    .option('--drop-siblings', 'copy: of a key with siblings, copy only the value that GET returns')
     .option('--empty', 'recover: if no replica is left, start the database again without any keys');
   command.action((action: keyof typeof ACTIONS, first: string | undefined, second: string | undefined) => {
     const layout = layoutOf(typedFlags(command));
@@ -90,10 +91,14 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
       throw new CliError('CLI_BAD_USAGE', `database ${action} takes ${ACTIONS[action].usage}`);
     const mayBeEmpty = typedFlags(command)['empty'] === true;
     if (mayBeEmpty && action !== 'recover') throw new CliError('CLI_BAD_USAGE', 'only database recover takes --empty');
+    const dropsSiblings = typedFlags(command)['dropSiblings'] === true;
+    if (dropsSiblings && action !== 'copy')
+      throw new CliError('CLI_BAD_USAGE', 'only database copy takes --drop-siblings');
     const option = mayBeEmpty ? 'EMPTY' : layout;
     return run(command, async (context) => {
       if (action === 'list') return list(context);
-      if (action === 'copy') return (await import('../transfer/copy/copy.ts')).runCopy(context, { from, to });
+      if (action === 'copy')
+        return (await import('../transfer/copy/copy.ts')).runCopy(context, { from, to, dropsSiblings });
       // Another number of shards makes a new database, which has to get the settings of the log again.
       const history = [...(layout === 'consistent' ? await presentHistory(context, from) : []), ...typedHistory];
       if (action !== 'set' || layout !== undefined)

@@ -13,7 +13,8 @@ export function addExport({ add, terminal, environment }: KvctlBuilder): void {
   const command = add('export [pattern]', 'print the keys of all databases, or of --database, with their values', [
     'kvctl export --format rdb --target redis-8.0 --output dump.rdb',
     'kvctl export --format rdb --backup /backups/kvd --output dump.rdb',
-    'kvctl export | redis-cli -h 10.0.0.5 --pipe',
+    'kvctl export | kvctl -h 10.0.0.5 import -',
+    'kvctl export --drop-siblings | redis-cli -h 10.0.0.5 --pipe',
     "kvctl export 'user:*' --format ndjson | jq .key",
   ])
     .addOption(
@@ -28,8 +29,9 @@ export function addExport({ add, terminal, environment }: KvctlBuilder): void {
     .option('--target <version>', `the server that will load the RDB file: ${TARGETS} (default: any of them)`)
     .option(
       '-o, --output <file>',
-      'write to this file once the export is complete; a name with .rdb chooses that format',
+      'write to this file once the export is complete; a name with .rdb chooses that format, and .gz compresses',
     )
+    .option('--drop-siblings', 'of a key with siblings, export only the value that GET returns')
     .option('--backup <location>', 'read a backup in place of the cluster')
     .option('--allow-incomplete', 'export even if so many nodes are lacking that keys may be missing');
   addStoreFlags(command);
@@ -43,6 +45,7 @@ export function addExport({ add, terminal, environment }: KvctlBuilder): void {
       backup: await backupOf(flags),
       database: namedDatabase(flags, environment),
       allowsIncomplete: flags['allowIncomplete'] === true,
+      dropsSiblings: flags['dropSiblings'] === true,
       json: flags['json'] === true,
     };
     const { runExport } = await import('../transfer/export/export.ts');
@@ -51,7 +54,9 @@ export function addExport({ add, terminal, environment }: KvctlBuilder): void {
 }
 
 async function formatOf({ format, target, json }: Flags, output: string | undefined): Promise<ExportOptions['format']> {
-  const name = format ?? (target !== undefined || output?.endsWith('.rdb') ? 'rdb' : json === true ? 'ndjson' : 'resp');
+  const name =
+    format ??
+    (target !== undefined || /\.rdb(?:\.gz)?$/.test(output ?? '') ? 'rdb' : json === true ? 'ndjson' : 'resp');
   if (name === 'resp' || name === 'ndjson')
     return target === undefined ? name : badUsage('--target needs --format rdb');
   if (output === undefined && process.stdout.isTTY) badUsage('an RDB file is binary, so give --output FILE');

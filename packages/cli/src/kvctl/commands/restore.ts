@@ -93,6 +93,7 @@ function addFlags(command: Command): void {
     .option('--replace', 'overwrite keys that exist; without it they stay as they are')
     .option('--users', 'restore the users too')
     .option('--keep-layout', 'do not make databases consistent or single-slot as they were')
+    .option('--drop-siblings', 'of a key with siblings, restore only the value that GET returned')
     .option('--allow-incomplete', 'restore even if so many nodes are lacking that keys may be missing')
     .option('--dry-run', 'list what would be replaced or skipped, but write nothing');
   describeDatabaseFlag(command, 'restore only this database (KVCTL_DATABASE, or the URL; default: all databases)');
@@ -176,6 +177,7 @@ function optionsOf(flags: Flags, environment: Environment, keys: readonly string
     into: databaseOf(into),
     replaces: flags['replace'] === true,
     withUsers: flags['users'] === true,
+    dropsSiblings: flags['dropSiblings'] === true,
     keepsLayout: flags['keepLayout'] === true,
     allowsIncomplete: flags['allowIncomplete'] === true,
     isDryRun: flags['dryRun'] === true,

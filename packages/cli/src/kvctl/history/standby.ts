@@ -85,7 +85,14 @@ function needsCopy(status: HistoryStatus | undefined): boolean {
 async function copySource(context: CommandContext, standby: DatabaseHistory, source: DatabaseHistory): Promise<Feed> {
   const { client, database } = source;
   const keys = await client.keyCount([database]);
-  const options = { target: client.node, backup: undefined, allowsIncomplete: false, database, pattern: undefined };
+  const options = {
+    target: client.node,
+    backup: undefined,
+    allowsIncomplete: false,
+    database,
+    pattern: undefined,
+    dropsSiblings: false,
+  };
   return withSnapshot(options, async ({ reader }) => {
     const cut = reader.cutOf(database);
     if (cut === undefined)

@@ -5,8 +5,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError } from '../../errors.ts';
 import { shardsOption } from '../shards.ts';
-import type { ClusterClient } from '../transfer/cluster-client.ts';
+import { ALL_DATABASES, type ClusterClient } from '../transfer/cluster-client.ts';
+import { hasExpired, hasSiblings } from '../transfer/key-data.ts';
 import { liveDatabases } from '../transfer/layouts.ts';
+import { IN_CONSISTENT_DATABASE, UnfitSiblings } from '../transfer/unfit-siblings.ts';
 import { type RestoreOptions, type RestoreSource, selectsAllKeys } from './request.ts';
 import { SelectedKeys } from './selected-keys.ts';
 
@@ -56,6 +58,29 @@ export async function planLayouts(
     changes.push({ database, layout, ...(shards > 1 && { shards }) });
   }
   return changes;
+}
+
+/** Changes nothing. Throws CliError if keys with siblings would go into a consistent database. */
+export async function checkSiblingsFit(
+  client: ClusterClient,
+  source: RestoreSource,
+  { selection, into, keepsLayout }: RestoreOptions,
+): Promise<void> {
+  const live = await liveDatabases(client);
+  // A consistent database of the source has no siblings, and a single-slot one gives the target its layout.
+  const safe = source.readers.flatMap((reader) => [
+    ...reader.databasesWith('consistent'),
+    ...(keepsLayout ? [] : reader.databasesWith('single-slot')),
+  ]);
+  const suspects = (selection.database === undefined ? ALL_DATABASES : [selection.database]).filter(
+    (from) => !safe.includes(from) && live?.[into ?? from]?.['layout'] === 'consistent',
+  );
+  if (suspects.length === 0) return;
+  const unfit = new UnfitSiblings();
+  const database = suspects.length === 1 ? suspects[0] : undefined;
+  for (const stored of new SelectedKeys(source, { ...selection, database }))
+    if (suspects.includes(stored.database) && hasSiblings(stored) && !hasExpired(stored)) unfit.add(stored);
+  unfit.check(IN_CONSISTENT_DATABASE, 'Nothing was written');
 }
 
 /** Throws CliError. */

@@ -21,6 +21,8 @@ export interface RestoreOptions {
   readonly into: number | undefined;
   readonly replaces: boolean;
   readonly withUsers: boolean;
+  /** Restores only the value that GET returned of a key with siblings. */
+  readonly dropsSiblings: boolean;
   readonly keepsLayout: boolean;
   readonly allowsIncomplete: boolean;
   readonly isDryRun: boolean;

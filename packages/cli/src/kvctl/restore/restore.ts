@@ -9,10 +9,10 @@ import { SLOT_COUNT } from '@kvd/node/internal';
 import { Steps } from '../backup/work.ts';
 import { type CommandContext, warn } from '../context.ts';
 import { ClusterClient } from '../transfer/cluster-client.ts';
-import { idOf } from '../transfer/key-data.ts';
+import { idOf, withoutSiblings } from '../transfer/key-data.ts';
 import { ExistingKeys } from './existing-keys.ts';
 import { loadKeys, previewKeys } from './key-loading.ts';
-import { applyLayouts, awaitLayouts, planLayouts } from './layouts.ts';
+import { applyLayouts, awaitLayouts, checkSiblingsFit, planLayouts } from './layouts.ts';
 import { reportPreview, reportRestore } from './report.ts';
 import { isLaterPart, needsScan, type RestoreOptions, type RestoreSource } from './request.ts';
 import { SelectedKeys } from './selected-keys.ts';
@@ -30,10 +30,12 @@ export async function restore(
   try {
     using steps = new Steps(context.terminal, context.json ? 'json' : 'text');
     const layouts = await planLayouts(client, source, options);
+    if (!options.dropsSiblings) await checkSiblingsFit(client, source, options);
     const selected = new SelectedKeys(source, selection);
     const existing = new ExistingKeys(client, source.kind === 'backup' ? 'in the backup' : 'before the flush');
     const read = needsScan(selection) ? tracked(selected, steps) : selected;
-    const keys = into === undefined ? read : movedTo(into, read);
+    const moved = into === undefined ? read : movedTo(into, read);
+    const keys = options.dropsSiblings ? Iterator.from(moved).map(withoutSiblings) : moved;
     const run = { source, options, layouts, selected, existing };
     if (options.isDryRun) return reportPreview(context, run, await previewKeys(keys, client, existing));
     source.onProgress?.('begun');

@@ -34,6 +34,8 @@ const ELEMENT_OVERHEAD_BYTES = 256;
 /** kvd's latest expiry time. Redis allows later ones, all over 285 000 years away. */
 const EXPIRY_MS_MAX = 2 ** 53 - 2;
 
+const NOTHING = Buffer.alloc(0);
+
 /** For maps of keys. */
 export function idOf({ database, key }: KeyName): string {
   return `${database}:${key.toString('latin1')}`;
@@ -51,8 +53,34 @@ export function hasExpired({
   );
 }
 
+export function hasSiblings({ laterSiblings }: Pick<KeyData, 'laterSiblings'>): boolean {
+  return laterSiblings !== undefined && laterSiblings.length > 0;
+}
+
+/** One value of a string. As the latest sibling, one that has expired hides the others from GET, as a delete does. */
+export type Sibling = Pick<Element, 'value' | 'expiresAtMs'>;
+
+/** Stands for a delete or an expiry that is later than the other siblings. The backup reader uses the same form. */
+export const DELETED_SIBLING: Sibling = { value: NOTHING, expiresAtMs: 1 };
+
+/** All values of a string, the oldest first. */
+export function siblingsOf(data: KeyData): readonly Sibling[] {
+  const [{ value }] = [...data.elements()] as [Element];
+  return [
+    { value, ...(data.expiresAtMs !== undefined && { expiresAtMs: data.expiresAtMs }) },
+    ...(data.laterSiblings ?? []),
+  ];
+}
+
+/** The inverse of `siblingsOf`. There must be at least one sibling. */
+export function keyWithSiblings({ database, key }: KeyName, siblings: readonly Sibling[]): KeyData {
+  const [oldest, ...laterSiblings] = siblings.map((sibling) => ({ ...sibling, name: NOTHING })) as [Element];
+  const { expiresAtMs, ...element } = oldest;
+  return { database, key, type: 'string', expiresAtMs, elements: () => [element], laterSiblings };
+}
+
 /** The key with only the value that GET returns. */
-export function withoutSiblings(data: KeyData): KeyData {
+export function withoutSiblings<Data extends KeyData>(data: Data): Data {
   const winner = data.laterSiblings?.at(-1);
   if (winner === undefined) return data;
   const { expiresAtMs, ...element } = winner;

@@ -43,6 +43,12 @@ export class Layouts {
     await this.#applied.get(database);
   }
 
+  /** Returns those of the databases that will be consistent when they get their keys. */
+  async consistent(databases: readonly number[]): Promise<readonly number[]> {
+    if (this.#wanted === undefined) return this.#where((layout) => layout === 'consistent', databases);
+    return this.#wanted === 'consistent' ? databases : [];
+  }
+
   /** For the user who imports a standalone server, and has not chosen a layout. */
   async advice(databases: readonly number[]): Promise<readonly string[]> {
     const spread = this.#wanted === undefined ? await this.#where((layout) => layout === 'spread', databases) : [];

@@ -9,6 +9,7 @@ export type SourceKey = KeyData | KeyProblem;
 export interface SurveyedKey extends KeyName {
   /** Set if kvd lacks the key's type. Such as `an array`. */
   readonly foreign: string | undefined;
+  readonly hasSiblings?: boolean;
 }
 
 export type Visit = (key: SourceKey) => Promise<void>;

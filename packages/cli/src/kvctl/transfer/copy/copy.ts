@@ -9,9 +9,12 @@ import { EXIT_CODES } from '../../../exit-codes.ts';
 import { type CommandContext, print } from '../../context.ts';
 import { ClusterClient } from '../cluster-client.ts';
 import { readKey, scanCluster } from '../reading/cluster-reader.ts';
+import { findConflicts, readSiblings } from '../reading/sibling-reader.ts';
+import { liveDatabases } from '../layouts.ts';
+import { IN_CONSISTENT_DATABASE, UnfitSiblings } from '../unfit-siblings.ts';
 import { differenceOfCopy } from '../import/verify.ts';
 import { Job } from '../job.ts';
-import { batchesOf, type Element, type KeyData, type KeyName } from '../key-data.ts';
+import { batchesOf, type Element, idOf, type KeyData, type KeyName } from '../key-data.ts';
 import { setInParts, trySet } from '../writing/large-strings.ts';
 import { incompleteKeyLine, isMarker } from '../writing/loading-marker.ts';
 import type { Visit } from '../source.ts';
@@ -20,7 +23,12 @@ import { loadUnsorted } from '../writing/unsorted-load.ts';
 const KEYS_AT_ONCE = 64;
 const MAY_BE_DOUBLED = 'a node failed while the list was written, so it may have items twice';
 
-export async function runCopy(context: CommandContext, { from, to }: Record<'from' | 'to', number>): Promise<number> {
+export interface CopyOptions extends Readonly<Record<'from' | 'to', number>> {
+  /** Copies only the value that GET returns of a key with siblings. */
+  readonly dropsSiblings: boolean;
+}
+
+export async function runCopy(context: CommandContext, { from, to, dropsSiblings }: CopyOptions): Promise<number> {
   const client = await ClusterClient.open(context.target);
   const consequence = `database ${to} has only some of the keys; empty it with FLUSHDB, and copy again`;
   const job = new Job(context.terminal, consequence);
@@ -39,10 +47,22 @@ export async function runCopy(context: CommandContext, { from, to }: Record<'fro
       const advice = 'choose another database, or empty this one with FLUSHDB';
       throw new CliError('CLI_NOT_AVAILABLE', `database ${to} has ${present} keys; ${advice}. Nothing was copied`);
     }
+    const conflicts = dropsSiblings ? new Map<string, KeyName>() : await findConflicts(client, [from]);
+    const unfit = new UnfitSiblings();
+    for (const name of conflicts.values()) unfit.add(name);
+    if (unfit.count > 0 && (await liveDatabases(client))?.[to]?.['layout'] === 'consistent')
+      unfit.check(IN_CONSISTENT_DATABASE, 'Nothing was copied');
+    const copyConflict = async (name: KeyName, visit: Visit): Promise<void> => {
+      const data = await readSiblings(client, name);
+      return data === undefined ? copy(name, visit) : visit({ ...data, database: to });
+    };
     const load = { client, job, existing: 'keep', keyCount: await client.keyCount([from]) } as const;
     const { written, kept, failures, uncertain } = await loadUnsorted(load, async (visit) => {
+      for (const names of batchesOf([...conflicts.values()], KEYS_AT_ONCE))
+        await Promise.all(names.map((name) => copyConflict(name, visit)));
       for await (const page of scanCluster(client, [from]))
-        for (const names of batchesOf(page, KEYS_AT_ONCE)) await Promise.all(names.map((name) => copy(name, visit)));
+        for (const names of batchesOf(page, KEYS_AT_ONCE))
+          await Promise.all(names.map((name) => conflicts.has(idOf(name)) || copy(name, visit)));
     });
     // A key that was copied stays marked in the target.
     for (const [marker, key] of markers) {

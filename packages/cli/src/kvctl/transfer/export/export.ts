@@ -16,13 +16,24 @@ import { printable } from '../../../output.ts';
 import type { Terminal } from '../../../terminal.ts';
 import { ALL_DATABASES, ClusterClient } from '../cluster-client.ts';
 import { Job } from '../job.ts';
-import { batchesOf, idOf, type KeyData, type KeyName } from '../key-data.ts';
+import {
+  batchesOf,
+  DELETED_SIBLING,
+  hasSiblings,
+  idOf,
+  type KeyData,
+  type KeyName,
+  siblingsOf,
+  withoutSiblings,
+} from '../key-data.ts';
 import { listLibraries } from '../libraries.ts';
 import { readKey, type StoredKey, scanCluster } from '../reading/cluster-reader.ts';
+import { findConflicts, readSiblings } from '../reading/sibling-reader.ts';
+import { UnfitSiblings } from '../unfit-siblings.ts';
 import { findMarker, incompleteKeyLine, isMarker } from '../writing/loading-marker.ts';
 import { writeExport } from './output.ts';
 import { keysOf, type Snapshot, type SnapshotOptions, withSnapshot } from './snapshots.ts';
-import { asJsonLines, asResp } from './text-formats.ts';
+import { asJsonLines, asResp, type KeyToExport } from './text-formats.ts';
 
 export interface ExportOptions extends SnapshotOptions {
   readonly format: 'resp' | 'ndjson' | RdbTarget;
@@ -59,6 +70,7 @@ class Export {
   readonly #marked = new Set<string>();
   readonly #partial = new Set<string>();
   #exported = 0;
+  #withSiblings = 0;
 
   constructor(options: ExportOptions, terminal: Terminal) {
     this.#options = options;
@@ -88,8 +100,8 @@ class Export {
         job,
       );
       return typeof format === 'object'
-        ? asRdb(this.#withDoublesChecked(keys, format), libraries, format)
-        : this.#asText(inPages(keys), libraries);
+        ? asRdb(this.#withDoublesChecked(untilSiblings(keys), format), libraries, format)
+        : this.#asText(this.#inPages(keys), libraries);
     });
     return snapshot.isComplete ? exitCode : EXIT_CODES.failed;
   }
@@ -142,12 +154,33 @@ class Export {
     }
   }
 
-  async *#scan(client: ClusterClient, databases: readonly number[]): AsyncGenerator<StoredKey> {
-    for await (const page of scanCluster(client, databases, this.#options.pattern))
-      for (const names of batchesOf(page, READ_AHEAD_KEYS))
-        yield* (await Promise.all(names.map((name) => this.#read(client, name)))).filter(
-          (stored) => stored !== undefined,
-        );
+  async *#inPages(keys: AsyncIterable<KeyData>): AsyncGenerator<KeyToExport> {
+    for await (const data of keys) yield this.#paged(data);
+  }
+
+  #paged(data: KeyData): KeyToExport {
+    if (!hasSiblings(data)) return inPages(data);
+    this.#withSiblings++;
+    const shown = withoutSiblings(data);
+    const isHidden = shown.expiresAtMs === DELETED_SIBLING.expiresAtMs;
+    return {
+      ...inPages(isHidden ? { ...shown, expiresAtMs: undefined, elements: () => [] } : shown),
+      siblings: siblingsOf(data),
+    };
+  }
+
+  async *#scan(client: ClusterClient, databases: readonly number[]): AsyncGenerator<KeyToExport> {
+    const { pattern, dropsSiblings } = this.#options;
+    const conflicts = dropsSiblings ? new Map<string, KeyName>() : await findConflicts(client, databases, pattern);
+    const readConflict = async (name: KeyName): Promise<KeyToExport | undefined> => {
+      const data = await readSiblings(client, name);
+      return data === undefined ? this.#read(client, name) : this.#paged(data);
+    };
+    yield* readAhead([...conflicts.values()], readConflict);
+    for await (const page of scanCluster(client, databases, pattern)) {
+      const others = conflicts.size === 0 ? page : page.filter((name) => !conflicts.has(idOf(name)));
+      yield* readAhead(others, (name) => this.#read(client, name));
+    }
   }
 
   async #read(client: ClusterClient, name: KeyName): Promise<StoredKey | undefined> {
@@ -169,7 +202,7 @@ class Export {
   }
 
   /** `libraries` may say why the cluster does not list them. */
-  async *#asText(keys: AsyncIterable<StoredKey>, libraries: readonly RdbLibrary[] | string): AsyncGenerator<Buffer> {
+  async *#asText(keys: AsyncIterable<KeyToExport>, libraries: readonly RdbLibrary[] | string): AsyncGenerator<Buffer> {
     const isResp = this.#options.format === 'resp';
     if (typeof libraries === 'string') this.#warn(`function libraries are left out: ${libraries}`);
     const listed = typeof libraries === 'string' ? [] : libraries;
@@ -193,6 +226,10 @@ class Export {
   #report(): number {
     const [{ json }, exported, incomplete] = [this.#options, this.#exported, this.#partial.size];
     const mismatch = this.#mismatch;
+    if (this.#withSiblings > 0 && this.#options.format === 'resp')
+      this.#warn(
+        `${this.#withSiblings} of the keys have siblings, which only kvd's always-writable databases can load; for Redis, resolve them or add --drop-siblings`,
+      );
     if (mismatch !== undefined && !json) this.#terminal.err(mismatch);
     this.#terminal.err(
       json ? JSON.stringify({ exported, ...(incomplete > 0 && { incomplete }) }) : `exported ${exported} keys`,
@@ -201,19 +238,36 @@ class Export {
   }
 }
 
-async function* inPages(keys: AsyncIterable<KeyData>): AsyncGenerator<StoredKey> {
-  for await (const data of keys)
-    yield {
-      ...data,
-      async *pages() {
-        let count = 0;
-        for (const page of chunksOf(data.elements())) {
-          // Ctrl-C and the pings that keep the checkpoints need turns, and writes to standard output may be synchronous.
-          if (count++ > 0) await nextTurn();
-          yield page;
-        }
-      },
-    };
+async function* readAhead(
+  names: readonly KeyName[],
+  read: (name: KeyName) => Promise<KeyToExport | undefined>,
+): AsyncGenerator<KeyToExport> {
+  for (const batch of batchesOf(names, READ_AHEAD_KEYS))
+    yield* (await Promise.all(batch.map(read))).filter((stored) => stored !== undefined);
+}
+
+/** Yields nothing after the first key with siblings. It reads on to name them all, and then throws CliError. */
+async function* untilSiblings(keys: AsyncIterable<KeyData>): AsyncGenerator<KeyData> {
+  const unfit = new UnfitSiblings();
+  for await (const data of keys) {
+    if (hasSiblings(data)) unfit.add(data);
+    else if (unfit.count === 0) yield data;
+  }
+  unfit.check('an RDB file', 'The export has stopped');
+}
+
+function inPages(data: KeyData): StoredKey {
+  return {
+    ...data,
+    async *pages() {
+      let count = 0;
+      for (const page of chunksOf(data.elements())) {
+        // Ctrl-C and the pings that keep the checkpoints need turns, and writes to standard output may be synchronous.
+        if (count++ > 0) await nextTurn();
+        yield page;
+      }
+    },
+  };
 }
 
 async function* asRdb(

@@ -6,6 +6,8 @@ import { randomUUID } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { pipeline } from 'node:stream';
+import { createGzip } from 'node:zlib';
 import { CliError } from '../../../errors.ts';
 import type { Terminal } from '../../../terminal.ts';
 
@@ -20,7 +22,7 @@ export async function writeExport(
   path: string | undefined,
   terminal: Terminal,
 ): Promise<boolean> {
-  if (path !== undefined) return writeFile(chunks, path).then(() => true);
+  if (path !== undefined) return writeFile(path.endsWith('.gz') ? compressed(chunks) : chunks, path).then(() => true);
   terminal.keepOutputPrivate?.();
   for await (const chunk of chunks) {
     terminal.outRaw?.(chunk);
@@ -28,6 +30,11 @@ export async function writeExport(
     if (terminal.isGone) return false;
   }
   return true;
+}
+
+/** The pipeline passes an error of the chunks on to the reader of its result. */
+async function* compressed(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  yield* pipeline(chunks, createGzip(), () => {});
 }
 
 /** It replaces the target of a link, and keeps the permissions of the old file unless they admit all users. */

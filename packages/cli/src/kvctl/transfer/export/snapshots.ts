@@ -11,7 +11,7 @@ import { withStore } from '../../backup/store-flags.ts';
 import { sizeProblems } from '../../backup/verification.ts';
 import { atLocation } from '../../backup/work.ts';
 import { connect, type ConnectionTarget } from '../../connection.ts';
-import { type KeyData, type KeyName, withoutSiblings } from '../key-data.ts';
+import { hasSiblings, type KeyData, type KeyName, withoutSiblings } from '../key-data.ts';
 import { isMarker } from '../writing/loading-marker.ts';
 
 export interface SnapshotOptions {
@@ -22,6 +22,8 @@ export interface SnapshotOptions {
   /** Undefined: all. */
   readonly database: number | undefined;
   readonly pattern: string | undefined;
+  /** Takes only the value that GET returns of a key with siblings. */
+  readonly dropsSiblings: boolean;
 }
 
 export interface Snapshot extends Pick<Manifest, 'keys' | 'timeMs' | 'isComplete'> {
@@ -81,10 +83,10 @@ async function withCheckpoints<Result>(
   return await work({ reader, timeMs, isComplete, keys: ofMembers[0]?.keys ?? 0 });
 }
 
-/** The selected keys, each with the value that GET returns. `onIncomplete` gets those that a load had not finished writing. */
+/** The selected keys. `onIncomplete` gets those that a load had not finished writing. */
 export async function* keysOf(
   { reader, timeMs }: Snapshot,
-  { database, pattern }: SnapshotOptions,
+  { database, pattern, dropsSiblings }: SnapshotOptions,
   onIncomplete: (name: KeyName) => void,
 ): AsyncGenerator<KeyData> {
   const glob = pattern === undefined ? undefined : new Glob(Buffer.from(pattern));
@@ -93,10 +95,10 @@ export async function* keysOf(
   const marked: KeyName[] = [];
   for (let from = 0; from < SLOT_COUNT; from += SLOTS_PER_TURN) {
     for (const stored of reader.keys({ ...selection, slots: { from, to: from + SLOTS_PER_TURN - 1 } })) {
-      const data = withoutSiblings(stored);
+      const data = dropsSiblings || isMarker(stored.key) ? withoutSiblings(stored) : stored;
       if (isMarker(data.key))
         for (const { value } of data.elements()) marked.push({ database: data.database, key: Buffer.from(value) });
-      else if ((data.expiresAtMs ?? Infinity) > timeMs) yield data;
+      else if (hasSiblings(data) || (data.expiresAtMs ?? Infinity) > timeMs) yield data;
     }
     // The reader is synchronous, and the pings that keep the checkpoints need turns.
     await nextTurn();

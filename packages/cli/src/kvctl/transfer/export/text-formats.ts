@@ -8,16 +8,22 @@ import { jsonBytesAs } from '../../../output.ts';
 import { encodeCommand } from '../channel.ts';
 import { RESP_MARKS } from '../import/files/pieces.ts';
 import type { StoredKey } from '../reading/cluster-reader.ts';
-import type { Element } from '../key-data.ts';
+import { DELETED_SIBLING, type Element, type Sibling } from '../key-data.ts';
 import { VALUE_BYTES_MAX } from '../writing/large-strings.ts';
+import { loadCommand } from '../writing/siblings.ts';
 import { jsonOfStream } from '../streams.ts';
+
+export interface KeyToExport extends StoredKey {
+  /** Set for a string with several values, the oldest first. The pages have the one that GET returns, if there is one. */
+  readonly siblings?: readonly Sibling[];
+}
 
 /** The default of `max-value-bytes`. */
 const STRING_PART_BYTES = 8 * 1024 * 1024;
 
 /** The marks are ECHO commands, which change nothing in a server. An export without data has none. */
 export async function* asResp(
-  keys: AsyncIterable<StoredKey>,
+  keys: AsyncIterable<KeyToExport>,
   libraries: readonly RdbLibrary[],
 ): AsyncGenerator<Buffer> {
   let isStarted = false;
@@ -31,7 +37,7 @@ export async function* asResp(
 
 /** The marks and the libraries are fields of the first and the last line, so that every line is a key. */
 export async function* asJsonLines(
-  keys: AsyncIterable<StoredKey>,
+  keys: AsyncIterable<KeyToExport>,
   libraries: readonly RdbLibrary[],
 ): AsyncGenerator<Buffer> {
   const codes = libraries.map(({ code }) => jsonBytesAs('code', code));
@@ -45,14 +51,17 @@ export async function* asJsonLines(
   if (held !== undefined) yield Buffer.from(`${JSON.stringify({ ...held, last: true })}\n`);
 }
 
-/** The commands replace each key, so loading them twice does no harm. */
-async function* commandsOf(keys: AsyncIterable<StoredKey>, libraries: readonly RdbLibrary[]): AsyncGenerator<Buffer> {
+/**
+ * The commands replace each key, so loading them twice does no harm. Siblings follow the value that GET returns, in a
+ * command that only kvd knows. Redis then stores that value, and reports an error for the siblings.
+ */
+async function* commandsOf(keys: AsyncIterable<KeyToExport>, libraries: readonly RdbLibrary[]): AsyncGenerator<Buffer> {
   for (const { code } of libraries) yield encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code]);
   let selected = 0;
-  for await (const { database, key, type, expiresAtMs, pages } of keys) {
+  for await (const { database, key, type, expiresAtMs, pages, siblings } of keys) {
     if (database !== selected) yield encodeCommand(['SELECT', String(database)]);
     selected = database;
-    if (type !== 'string') yield encodeCommand(['DEL', key]);
+    if (type !== 'string' || siblings !== undefined) yield encodeCommand(['DEL', key]);
     for await (const page of pages()) {
       const { value } = page[0] as Element;
       if (type !== 'string' || value.length <= STRING_PART_BYTES)
@@ -62,11 +71,17 @@ async function* commandsOf(keys: AsyncIterable<StoredKey>, libraries: readonly R
           yield encodeCommand(command);
     }
     if (expiresAtMs !== undefined) yield encodeCommand(['PEXPIREAT', key, String(expiresAtMs)]);
+    if (siblings !== undefined) yield encodeCommand(loadCommand(key, siblings, 'REPLACE'));
   }
 }
 
 /** A large collection takes consecutive lines, so that no reader needs it in memory. */
-async function* linesOf({ database, key, type, expiresAtMs, pages }: StoredKey): AsyncGenerator<object> {
+async function* linesOf({ database, key, type, expiresAtMs, pages, siblings }: KeyToExport): AsyncGenerator<object> {
+  if (siblings !== undefined) {
+    const [[shown] = []] = await Array.fromAsync(pages());
+    const head = { database, ...jsonBytesAs('key', key), type, expiresAtMs };
+    return yield { ...head, ...(shown && jsonBytesAs('value', shown.value)), siblings: siblings.map(jsonOfSibling) };
+  }
   let isContinued = false;
   for await (const page of type === 'string' ? withinLines(pages()) : pages()) {
     const head = { database, ...jsonBytesAs('key', key), type, expiresAtMs, ...(isContinued && { continued: true }) };
@@ -85,6 +100,12 @@ async function* withinLines(pages: AsyncIterable<readonly Element[]>): AsyncGene
       for (let at = 0; at < value.length; at += STRING_PART_BYTES)
         yield [{ name, value: value.subarray(at, at + STRING_PART_BYTES) }];
   }
+}
+
+function jsonOfSibling({ value, expiresAtMs }: Sibling): object {
+  return expiresAtMs === DELETED_SIBLING.expiresAtMs
+    ? { deleted: true }
+    : { ...jsonBytesAs('value', value), expiresAtMs };
 }
 
 function jsonOfElement(type: StoredKey['type'], { name, value, score = 0, expiresAtMs }: Element): object {

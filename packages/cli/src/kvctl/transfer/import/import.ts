@@ -14,20 +14,25 @@ import { type Layout, Layouts } from '../layouts.ts';
 import { type ExistingAction, LibraryImport } from '../libraries.ts';
 import type { LoadReport } from '../writing/loader.ts';
 import { loadUnsorted } from '../writing/unsorted-load.ts';
+import { IN_CONSISTENT_DATABASE, UnfitSiblings } from '../unfit-siblings.ts';
+import type { CsvOptions } from './files/csv-files.ts';
 import { FileSource } from './files/file-source.ts';
 import { RedisSource } from './redis/redis-source.ts';
 import { brokenLinkOf, expectHeartbeat, writeMarkOf } from './redis/source-watch.ts';
-import type { Source } from '../source.ts';
+import type { Source, SurveyedKey } from '../source.ts';
 import { differenceOf, type Verification, verify } from './verify.ts';
 
 export interface ImportOptions {
   readonly target: ConnectionTarget;
-  /** A server, or the paths of RDB files and exports. */
+  /** A server, or the paths of RDB files, exports and CSV files. `-` is standard input. */
   readonly from: ConnectionTarget | readonly string[];
   readonly mode: 'copy' | 'follow' | 'verify-only';
   readonly existing: ExistingAction;
   /** Accepts an export whose start or end is missing. */
   readonly allowsIncomplete: boolean;
+  /** Imports only the value that GET returned of a key with siblings. */
+  readonly dropsSiblings: boolean;
+  readonly csv: CsvOptions | undefined;
   /** For each database that gets keys. Undefined: they keep theirs. */
   readonly layout: Layout | undefined;
   readonly shards?: number | undefined;
@@ -42,7 +47,7 @@ const DIFFERENT =
   'kvd has keys with other contents than the source has, and they were kept; --existing replace overwrites them, and --existing keep accepts them';
 
 export async function runImport(options: ImportOptions, terminal: Terminal): Promise<number> {
-  const { from, target, mode, allowsIncomplete } = options;
+  const { from, target, mode } = options;
   const job = new Job(terminal, mode === 'verify-only' ? 'the comparison is incomplete' : 'the import is incomplete');
   let source: Source | undefined;
   let client: ClusterClient | undefined;
@@ -51,7 +56,7 @@ export async function runImport(options: ImportOptions, terminal: Terminal): Pro
     source =
       'host' in from
         ? await RedisSource.open(from)
-        : await FileSource.open(from, { signal: job.signal, allowsIncomplete });
+        : await FileSource.open(from, { ...options, signal: job.signal, terminal });
     client = await ClusterClient.open(target);
     report = await new Import(options, { client, job, terminal }).run(source);
   } finally {
@@ -123,8 +128,14 @@ class Import {
 
   async #survey(source: Source): Promise<Survey> {
     this.#deps.job.begin(source.keyCount, 'keys checked');
-    const survey = await surveyOf(source, () => this.#deps.job.advance(1));
+    const unfit = new UnfitSiblings();
+    const consistent = source instanceof FileSource ? await this.#layouts.consistent(ALL_DATABASES) : [];
+    const survey = await surveyOf(source, (key) => {
+      if (key.hasSiblings && consistent.includes(key.database)) unfit.add(key);
+      this.#deps.job.advance(1);
+    });
     this.#deps.job.hideProgress();
+    unfit.check(IN_CONSISTENT_DATABASE, 'Nothing was imported');
     const databases = survey.keys === 0 ? [0] : survey.databases;
     await this.#layouts.check(databases);
     for (const advice of source.isCluster ? [] : await this.#layouts.advice(databases)) this.#warn(advice);
@@ -308,13 +319,14 @@ export interface Survey {
 
 const KEY_SHOWN_BYTES = 60;
 
-async function surveyOf(source: Source, onKey: () => void): Promise<Survey> {
+async function surveyOf(source: Source, onKey: (key: SurveyedKey) => void): Promise<Survey> {
   const databases = new Set<number>();
   const unfit = new Map<string, { count: number; readonly example: string }>();
   let keys = 0;
-  await source.survey(({ database, key, foreign }) => {
+  await source.survey((surveyed) => {
+    const { database, key, foreign } = surveyed;
     keys++;
-    onKey();
+    onKey(surveyed);
     if (database < DATABASES) databases.add(database);
     const what = database < DATABASES ? foreign : `a database above ${DATABASES - 1}`;
     if (what === undefined) return;

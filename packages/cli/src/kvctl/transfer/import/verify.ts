@@ -4,8 +4,18 @@ import { StringTooLarge } from '@kvd/node/rdb';
 import { CliError } from '../../../errors.ts';
 import { ALL_DATABASES, type ClusterClient, DATABASES } from '../cluster-client.ts';
 import { readKey, scanCluster } from '../reading/cluster-reader.ts';
+import { siblingValues } from '../reading/sibling-reader.ts';
 import { Fingerprint } from '../fingerprint.ts';
-import { batchesOf, type KeyName, type KeyProblem, PROBLEMS_NAMED_MAX } from '../key-data.ts';
+import {
+  batchesOf,
+  hasSiblings,
+  type KeyData,
+  type KeyName,
+  type KeyProblem,
+  PROBLEMS_NAMED_MAX,
+  siblingsOf,
+  withoutSiblings,
+} from '../key-data.ts';
 import type { Source, SourceKey } from '../source.ts';
 
 export interface Verification {
@@ -73,6 +83,8 @@ export async function differenceOf(
 ): Promise<string | undefined> {
   if ('reason' in found) return found.reason;
   if (found.database >= DATABASES) return 'missing in kvd';
+  if (hasSiblings(found))
+    return (await differenceOf(withoutSiblings(found), client, errorMs)) ?? differenceOfSiblings(found, client);
   for (let marginMs = EXPIRES_SOON_MS; ; marginMs *= 4) {
     const horizonMs = Date.now() + marginMs;
     try {
@@ -88,6 +100,18 @@ export async function differenceOf(
       throw error;
     }
   }
+}
+
+/** Compares the values, which a restored key may have in another order. Those that expire soon may be missing. */
+async function differenceOfSiblings(data: KeyData, client: ClusterClient): Promise<string | undefined> {
+  const stored = await siblingValues(client, data);
+  const horizonMs = Date.now() + EXPIRES_SOON_MS;
+  const siblings = siblingsOf(data);
+  const isEqual =
+    siblings.every(
+      ({ value, expiresAtMs = Infinity }) => expiresAtMs <= horizonMs || stored.some((each) => each.equals(value)),
+    ) && stored.every((each) => siblings.some(({ value }) => each.equals(value)));
+  return isEqual ? undefined : 'the siblings differ';
 }
 
 /** Compares a key in two databases of the cluster. Undefined if it is equal in both, or in neither. */

@@ -12,12 +12,13 @@ import { type ClusterClient, DATABASES, isUncertain } from '../cluster-client.ts
 import { readKey } from '../reading/cluster-reader.ts';
 import { Fingerprint } from '../fingerprint.ts';
 import { type Batch, ChangedMeanwhile, GuardedKey } from './guarded-key.ts';
-import { cappedExpiry, type Element, hasExpired, isUnreadable, type KeyData, withoutSiblings } from '../key-data.ts';
+import { cappedExpiry, type Element, hasExpired, hasSiblings, isUnreadable, type KeyData } from '../key-data.ts';
 import { makeRoomFor, PART_BYTES, stringBatches, trySet, VALUE_BYTES_MAX } from './large-strings.ts';
 import { findMarker, markersOf, unlessForbidden } from './loading-marker.ts';
 import { replaceKey } from './replacement.ts';
 import { holdsSiblings, writeSiblings } from './siblings.ts';
 import { isCounters } from '../streams.ts';
+import { DROP_ADVICE, IN_CONSISTENT_DATABASE } from '../unfit-siblings.ts';
 
 export interface WriteOptions {
   readonly existing: 'replace' | 'keep';
@@ -57,7 +58,7 @@ function wayOut(marker: string | undefined): string {
 
 class KeyWriter {
   readonly #client: ClusterClient;
-  #data: KeyData;
+  readonly #data: KeyData;
   readonly #options: WriteOptions;
   readonly #mustKeep: boolean;
   /** An earlier attempt has found the key absent, so what exists now may be its write. */
@@ -80,10 +81,11 @@ class KeyWriter {
     const { after = [], onUncertain } = this.#options;
     // The marker may be gone by now, or hidden from this user.
     this.#isMarked = this.#options.wasMarked === true && (await findMarker(channel, this.#data.key)) !== undefined;
-    if (this.#data.laterSiblings?.length && !hasExpired(this.#data)) {
-      if (await holdsSiblings(channel, this.#data.key))
-        return (await writeSiblings(channel, this.#data, this.#mustKeep)) ? 'written' : 'kept';
-      this.#data = withoutSiblings(this.#data);
+    if (hasSiblings(this.#data) && !hasExpired(this.#data)) {
+      // The tools check this before they write, but only if the user may list the databases.
+      if (!(await holdsSiblings(channel, this.#data.key)))
+        return { reason: `it has siblings, which ${IN_CONSISTENT_DATABASE} cannot hold; ${DROP_ADVICE}` };
+      return (await writeSiblings(channel, this.#data, this.#mustKeep)) ? 'written' : 'kept';
     }
     const [first, second] = chunksOf(storable(this.#data));
     if (first === undefined || hasExpired(this.#data)) {

@@ -5,7 +5,7 @@
 import { ErrorReply } from '../../wire.ts';
 import type { Channel, Command } from '../channel.ts';
 import { asRefusal } from '../cluster-client.ts';
-import { cappedExpiry, type Element, type KeyData } from '../key-data.ts';
+import { cappedExpiry, type KeyData, type Sibling, siblingsOf } from '../key-data.ts';
 import { VALUE_BYTES_MAX } from './large-strings.ts';
 
 const NOT_AT_ONCE =
@@ -22,18 +22,14 @@ export async function holdsSiblings(channel: Channel, key: Buffer): Promise<bool
  * sibling is written too, so that it still hides the older siblings.
  */
 export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: boolean): Promise<boolean> {
-  const { key, expiresAtMs, laterSiblings = [] } = data;
-  const [{ value }] = [...data.elements()] as [Element];
-  const siblings = [{ value, expiresAtMs }, ...laterSiblings];
+  const [{ key }, siblings] = [data, siblingsOf(data)];
   if (siblings.reduce((sum, each) => sum + each.value.length, 0) <= VALUE_BYTES_MAX) {
-    const pairs = siblings.flatMap((each) => [`${cappedExpiry(each.expiresAtMs ?? 0)}`, each.value]);
-    const mode = mustKeep ? 'NX' : 'REPLACE';
-    const reply = await channel.send(['KVD.LOAD', 'SIBLINGS', key, mode, ...pairs]).catch(asRefusal);
+    const reply = await channel.send(loadCommand(key, siblings, mustKeep ? 'NX' : 'REPLACE')).catch(asRefusal);
     if (!(reply instanceof ErrorReply)) return reply === 1;
     if (reply.message.includes(' exceeds max-value')) throw reply;
   }
   // KVD.LOAD cannot be used: the user lacks the permission, or the siblings are too large for one write.
-  const latest = siblings.at(-1) as Element;
+  const latest = siblings.at(-1) as Sibling;
   const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), 'NX']);
   if (isSet === null && !mustKeep) throw new ErrorReply(NOT_AT_ONCE);
   if (isSet === null) return false;
@@ -44,6 +40,11 @@ export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: b
   return true;
 }
 
-function lifetimeOf({ expiresAtMs }: { readonly expiresAtMs?: number | undefined }): Command {
+export function loadCommand(key: Buffer, siblings: readonly Sibling[], mode: 'NX' | 'REPLACE'): Command {
+  const pairs = siblings.flatMap(({ value, expiresAtMs = 0 }) => [`${cappedExpiry(expiresAtMs)}`, value]);
+  return ['KVD.LOAD', 'SIBLINGS', key, mode, ...pairs];
+}
+
+function lifetimeOf({ expiresAtMs }: Sibling): Command {
   return expiresAtMs === undefined ? [] : ['PX', `${Math.max(1, expiresAtMs - Date.now())}`];
 }

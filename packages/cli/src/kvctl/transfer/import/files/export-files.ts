@@ -13,10 +13,10 @@ import {
   hashOf,
   type ImportFile,
 } from './import-file.ts';
-import { type Element, idOf, STRING_BYTES_MAX } from '../../key-data.ts';
+import { type Element, idOf, type Sibling, STRING_BYTES_MAX } from '../../key-data.ts';
 import { isCounters } from '../../streams.ts';
 import { readJsonPiece } from './json-pieces.ts';
-import { EMPTY, ExportCursor, type ExportFormat, type Piece } from './pieces.ts';
+import { EMPTY, ExportCursor, type ExportFormat, invalid, type Piece } from './pieces.ts';
 import { readRespPiece } from './resp-pieces.ts';
 
 /** An append-only file has commands too, and usually begins like this. An export never does. */
@@ -29,11 +29,12 @@ export function exportFormatOf(file: ImportFile): ExportFormat | undefined {
   return start.startsWith('*') && start !== SELECT_0 && !file.name.endsWith('.aof') ? readRespPiece : undefined;
 }
 
-/** Throws CliError CLI_BAD_INPUT. */
+/** Throws CliError CLI_BAD_INPUT. `onRepeated` gets each further copy of a key, which replaces the earlier one. */
 export async function checkExport(
   file: ImportFile,
   format: ExportFormat,
   { signal, allowsIncomplete }: CheckOptions,
+  onRepeated?: (name: FileKey) => void,
 ): Promise<CheckedFile> {
   const libraries: RdbLibrary[] = [];
   const hashes: number[] = [];
@@ -65,7 +66,10 @@ export async function checkExport(
     await visitAll((entry) => {
       if ('code' in entry || !repeated.has(hashOf(entry))) return;
       const earlier = latest.get(idOf(entry));
-      if (earlier !== undefined) replaced.add(earlier);
+      if (earlier !== undefined) {
+        onRepeated?.(entry);
+        replaced.add(earlier);
+      }
       latest.set(idOf(entry), entry.start.position);
     });
   function* keys(): Generator<FileKey> {
@@ -115,6 +119,7 @@ class ExportedKey implements FileKey {
   readonly key: Buffer;
   readonly start: ExportCursor;
   expiresAtMs: number | undefined;
+  siblings: readonly Sibling[] | undefined;
   readonly #format: ExportFormat;
   #end = 0;
   #type: ValueType | undefined;
@@ -135,7 +140,9 @@ class ExportedKey implements FileKey {
   }
 
   /** `end`: the position after the piece. Throws SyntaxError. */
-  add({ type = this.#type, elements, offset = this.#stringBytes, expiresAtMs }: Piece, end: number): void {
+  add({ type = this.#type, elements, offset = this.#stringBytes, expiresAtMs, siblings }: Piece, end: number): void {
+    if (siblings !== undefined && (type !== 'string' || siblings.length === 0)) invalid('the list of siblings');
+    this.siblings = siblings ?? this.siblings;
     this.#type ??= type;
     if (type !== this.#type) throw new SyntaxError('a key has two types');
     if (type === 'string') this.#stringBytes = Math.max(this.#stringBytes, offset + (elements[0]?.value.length ?? 0));
@@ -147,6 +154,7 @@ class ExportedKey implements FileKey {
 
   /** False for a collection that was deleted while the export read it. */
   get isComplete(): boolean {
+    if (this.siblings !== undefined) return true;
     return this.#last !== undefined && (this.#type !== 'stream' || isCounters(this.#last));
   }
 

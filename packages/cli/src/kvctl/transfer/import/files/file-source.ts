@@ -1,5 +1,6 @@
-/** RDB files and exports as the source of an import. All are checked completely before the first key is offered. */
+/** RDB files, exports and CSV files as an import's source. All are checked completely before the first key is offered. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type CsvOptions, checkCsvFile, isCsv } from './csv-files.ts';
 import { checkExport, exportFormatOf } from './export-files.ts';
 import {
   badInput,
@@ -9,12 +10,26 @@ import {
   type FileKey,
   hashOf,
   ImportFile,
+  type OpenOptions,
 } from './import-file.ts';
-import { heldBytesOf, idOf, type KeyName } from '../../key-data.ts';
+import {
+  hasExpired,
+  hasSiblings,
+  heldBytesOf,
+  idOf,
+  type KeyName,
+  keyWithSiblings,
+  withoutSiblings,
+} from '../../key-data.ts';
 import { distinctLibraries } from '../../libraries.ts';
 import { checkRdbFile } from './rdb-files.ts';
-import { type Source, type SurveyedKey, sourceKeyOf, type Visit } from '../../source.ts';
+import { type Source, type SourceKey, type SurveyedKey, sourceKeyOf, type Visit } from '../../source.ts';
 import { TaskWindow } from '../../task-window.ts';
+
+export interface FileOptions extends CheckOptions, OpenOptions {
+  readonly dropsSiblings: boolean;
+  readonly csv: CsvOptions | undefined;
+}
 
 export class FileSource implements Source {
   readonly keyCount: number;
@@ -22,10 +37,12 @@ export class FileSource implements Source {
   readonly extras: readonly string[];
   readonly expiryErrorMs = 0;
   readonly #files: readonly CheckedFile[];
+  readonly #dropsSiblings: boolean;
   /** The hashes of all keys, sorted. */
   #hashes: Float64Array | undefined;
 
-  constructor(files: readonly CheckedFile[]) {
+  constructor(files: readonly CheckedFile[], dropsSiblings = false) {
+    this.#dropsSiblings = dropsSiblings;
     this.#files = files;
     this.keyCount = files.reduce((sum, { keyCount }) => sum + keyCount, 0);
     const distinct = distinctLibraries(files.flatMap(({ libraries }) => libraries));
@@ -34,22 +51,17 @@ export class FileSource implements Source {
   }
 
   /** Throws CliError CLI_BAD_INPUT. */
-  static async open(paths: readonly string[], options: CheckOptions): Promise<FileSource> {
+  static async open(paths: readonly string[], options: FileOptions): Promise<FileSource> {
     const files: ImportFile[] = [];
     const checked: CheckedFile[] = [];
     try {
-      for (const path of paths) files.push(ImportFile.open(path));
-      for (const file of files) {
-        if (file.sizeBytes === 0)
-          throw badInput(`${file.name} is empty: the export found no keys, or the command that wrote it has failed`);
-        const format = exportFormatOf(file);
-        checked.push(
-          await (format === undefined ? checkRdbFile(file, options.signal) : checkExport(file, format, options)),
-        );
-      }
-      return new FileSource(checked);
+      for (const path of paths) files.push(await ImportFile.open(path, options));
+      if (options.csv !== undefined && !files.some(isCsv))
+        throw badInput('--csv-key, --csv-prefix and --csv-database need a CSV file, and no input is one');
+      for (const file of files) checked.push(await checkFile(file, options));
+      return new FileSource(checked, options.dropsSiblings);
     } catch (error) {
-      for (const file of files) file.close();
+      for (const file of [...files, ...checked.map((each) => each.file)]) file.close();
       throw error;
     }
   }
@@ -65,9 +77,13 @@ export class FileSource implements Source {
 
   async survey(visit: (key: SurveyedKey) => void): Promise<void> {
     let count = 0;
-    for (const { database, key, value } of this.#keys()) {
+    for (const entry of this.#keys()) {
+      const { database, key, value, siblings } = entry;
       if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
-      visit({ database, key, foreign: value.type === 'unsupported' ? value.what : undefined });
+      const found = siblings && this.#sourceKeyOf(entry);
+      const foreign = value.type === 'unsupported' ? value.what : undefined;
+      const isConflict = found !== undefined && 'type' in found && hasSiblings(found) && !hasExpired(found);
+      visit({ database, key, foreign, hasSiblings: isConflict });
     }
   }
 
@@ -78,7 +94,7 @@ export class FileSource implements Source {
     for (const entry of this.#keys()) {
       if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
       if (wanted?.has(idOf(entry)) === false) continue;
-      const found = sourceKeyOf(entry, entry.value, entry.expiresAtMs);
+      const found = this.#sourceKeyOf(entry);
       await window.add(() => visit(found), 'reason' in found ? 0 : heldBytesOf(found));
     }
     await window.drain();
@@ -99,9 +115,23 @@ export class FileSource implements Source {
     for (const { file } of this.#files) file.close();
   }
 
+  #sourceKeyOf(entry: FileKey): SourceKey {
+    if (entry.siblings === undefined) return sourceKeyOf(entry, entry.value, entry.expiresAtMs);
+    const data = keyWithSiblings(entry, entry.siblings);
+    return this.#dropsSiblings ? withoutSiblings(data) : data;
+  }
+
   *#keys(): Generator<FileKey> {
     for (const file of this.#files) yield* file.keys();
   }
+}
+
+function checkFile(file: ImportFile, options: FileOptions): Promise<CheckedFile> {
+  if (file.sizeBytes === 0)
+    throw badInput(`${file.name} is empty: the export found no keys, or the command that wrote it has failed`);
+  if (isCsv(file)) return checkCsvFile(file, options.csv ?? {}, options.signal);
+  const format = exportFormatOf(file);
+  return format === undefined ? checkRdbFile(file, options.signal) : checkExport(file, format, options);
 }
 
 function includesSorted(values: Float64Array, value: number): boolean {

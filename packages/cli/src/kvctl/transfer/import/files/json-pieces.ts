@@ -2,7 +2,7 @@
 import { constants, isUtf8 } from 'node:buffer';
 import { libraryOfCode } from '@kvd/node/internal';
 import { elementOfItem, type StreamItem, UNKNOWN_COUNT, type ValueType } from '@kvd/node/rdb';
-import type { Element } from '../../key-data.ts';
+import { DELETED_SIBLING, type Element, type Sibling } from '../../key-data.ts';
 import {
   documentElement,
   countOf,
@@ -41,12 +41,18 @@ export function readJsonPiece(cursor: ExportCursor): Piece | undefined {
     key: bytesIn(json, 'key'),
     isFirst: json['continued'] !== true,
     type,
-    elements: (type === 'string' || type === 'json' ? [json] : listIn(json, 'elements')).map(ELEMENTS[type]),
+    ...('siblings' in json
+      ? { elements: [], siblings: listIn(json, 'siblings').map(siblingOf) }
+      : { elements: (type === 'string' || type === 'json' ? [json] : listIn(json, 'elements')).map(ELEMENTS[type]) }),
     ...expiryIn(json),
     ...('libraries' in json && {
       libraries: listIn(json, 'libraries').map((each) => libraryOfCode(bytesIn(each, 'code'))),
     }),
   };
+}
+
+function siblingOf(json: Json): Sibling {
+  return json['deleted'] === true ? DELETED_SIBLING : { value: bytesIn(json, 'value'), ...expiryIn(json) };
 }
 
 function itemOf(json: Json): StreamItem {

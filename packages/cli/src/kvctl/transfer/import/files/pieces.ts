@@ -1,7 +1,7 @@
 /** What the readers of both export formats share. They throw SyntaxError for anything that no export contains. */
 import { elementOfDocument } from '@kvd/node/internal';
 import { type ByteSource, type RdbLibrary, type StreamId, streamId, type ValueType } from '@kvd/node/rdb';
-import type { Element, KeyName } from '../../key-data.ts';
+import type { Element, KeyName, Sibling } from '../../key-data.ts';
 
 /** A part of a key: one line, or one command with those that complete it. */
 export interface Piece extends KeyName {
@@ -13,6 +13,8 @@ export interface Piece extends KeyName {
   /** The place of a string's part. Absent: it follows the previous part. */
   readonly offset?: number;
   readonly expiresAtMs?: number | undefined;
+  /** All values of a string, the oldest first. They take the place of its elements and expiry time. */
+  readonly siblings?: readonly Sibling[];
   /** The first line of JSON has the function libraries of the export. */
   readonly libraries?: readonly RdbLibrary[];
 }

@@ -15,6 +15,8 @@ export async function checkRdbFile(file: ImportFile, signal: AbortSignal): Promi
     `${file.name} is part of an append-only file (AOF), which kvctl does not read; ${AOF_ADVICE}`,
   );
   if (AOF_START.test(file.read(0, 0).toString('latin1', 0, 300))) throw aofError;
+  if (file.read(0, 0).toString('latin1', 0, 4) === 'PK\x03\x04')
+    throw badInput(`${file.name} is a ZIP archive or a workbook; unpack it, or save the sheet as "CSV UTF-8"`);
   const steps = checkRdb(file, STRING_BYTES_MAX);
   try {
     for (let step = steps.next(); ; step = steps.next()) {

@@ -2,7 +2,7 @@
 import { libraryOfCode } from '@kvd/node/internal';
 import { elementOfItem, type RdbLibrary, type StreamItem } from '@kvd/node/rdb';
 import { shown } from '../../../../byte-text.ts';
-import { type Element, STRING_BYTES_MAX } from '../../key-data.ts';
+import { type Element, type Sibling, STRING_BYTES_MAX } from '../../key-data.ts';
 import {
   documentElement,
   countOf,
@@ -30,6 +30,7 @@ const ARITIES: ReadonlyMap<string, readonly [number, number]> = new Map([
   ['PEXPIREAT', [2, 2]],
   ['SET', [2, 2]],
   ['JSON.SET', [3, 3]],
+  ['KVD.LOAD', [5, Infinity]],
   ['SETRANGE', [3, 3]],
   ['RPUSH', [2, Infinity]],
   ['SADD', [2, Infinity]],
@@ -54,7 +55,7 @@ export function readRespPiece(cursor: ExportCursor): Piece | RdbLibrary | undefi
     cursor.database = naturalOf(args[0], 'a database');
     return undefined;
   }
-  const key = args[name === 'XGROUP' ? 1 : 0] as Buffer;
+  const key = args[name === 'XGROUP' || name === 'KVD.LOAD' ? 1 : 0] as Buffer;
   return { database: cursor.database, key, ...contentsOf(cursor, name, args) };
 }
 
@@ -69,6 +70,10 @@ function contentsOf(cursor: ExportCursor, name: string, args: Arguments): Conten
       return { isFirst: true, type: 'string', elements: rest.map(unnamed) };
     case 'SETRANGE':
       return { type: 'string', offset: naturalOf(rest[0], 'an offset'), elements: rest.slice(1).map(unnamed) };
+    case 'KVD.LOAD':
+      return `${args[0]} ${args[2]}` === 'SIBLINGS REPLACE'
+        ? { type: 'string', elements: [], siblings: pairsOf(args.slice(3)).map(siblingOf) }
+        : foreign(name);
     case 'JSON.SET':
       return String(rest[0]) === '$'
         ? { isFirst: true, type: 'json', elements: [documentElement(rest[1] as Buffer)] }
@@ -91,6 +96,11 @@ function contentsOf(cursor: ExportCursor, name: string, args: Arguments): Conten
     default:
       return foreign(name);
   }
+}
+
+function siblingOf([deadline, value]: readonly [Buffer, Buffer]): Sibling {
+  const expiresAtMs = naturalOf(deadline, 'an expiry time');
+  return expiresAtMs === 0 ? { value } : { value, expiresAtMs };
 }
 
 function readFields(cursor: ExportCursor, [key, ...rest]: Arguments): readonly Element[] {
