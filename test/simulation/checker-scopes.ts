@@ -53,6 +53,8 @@
  *                  made from it equal their source (`--changes`).
  *   I57            The decisions of a slot are linearizable: ids, a bank, locks, a queue and a consumer group
  *                  (`--decisions`).
+ *   I58            A write that is repeated with its request id takes effect once. I57 holds for such clients, and a
+ *                  `KVD.PUT` is one write (`--request-ids`).
  *   P              Durable data survives every restart.
  */
 import { areDecisionsExact } from './final/decisions.ts';
@@ -187,6 +189,7 @@ export const CHECKERS = {
   'I57 locks': all(running('decisions'), areDecisionsExact),
   'I57 jobs': all(running('decisions'), areDecisionsExact),
   'I57 entries': all(running('decisions'), areDecisionsExact),
+  'I58 puts with ids': all(running('request-ids'), areDecisionsExact),
   'P records after a restart': running('registers'),
 } satisfies Record<string, Scope>;
 

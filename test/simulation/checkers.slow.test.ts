@@ -22,7 +22,7 @@ const RUNS = [
   },
   { operations: 130, workloads: 'expiry conditions' },
   { operations: 130, workloads: 'appends owned collections pops scripts streams' },
-  { operations: 60, workloads: 'decisions' },
+  { operations: 80, workloads: 'decisions request-ids' },
   { operations: 30, workloads: 'blocked-clients pipelines pipelines' },
   { operations: 100, workloads: 'registers', evicts: true },
   { operations: 70, workloads: `registers keyspaces${' flushes'.repeat(15)}` },

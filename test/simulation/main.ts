@@ -56,6 +56,7 @@ const HELP = `npm run sim -- [flags]
   --shards N           with --consistent or --replay: the database has this many shards
   --replay             clients send all kinds of commands to 16 shards, which must answer as a single store does
   --decisions          the clients use locks, a bank, queues, streams and ids, whose decisions must be linearizable
+  --request-ids        like --decisions, and the clients repeat each uncertain write with its request id
   --always-writable    with --replay: each client has keys of its own in an always-writable database, and nodes fail in turn
   --rerun P            percent of passing seeds that are run twice to compare the hashes (10)
   --report FILE        where the report of many seeds goes (sim-report.json)
@@ -89,6 +90,7 @@ const world = {
   ...(values.consistent ? { consistent: true } : {}),
   ...(values.replay ? { replay: true } : {}),
   ...(values.decisions ? { decisions: true } : {}),
+  ...(values['request-ids'] ? { requestIds: true } : {}),
   ...(values['always-writable'] ? { alwaysWritable: true } : {}),
   ...(values.shards === undefined ? {} : { shards: Number(values.shards) }),
   ...(values['same-members'] ? { changesRing: false } : {}),
@@ -178,6 +180,7 @@ function replayArguments(seed: number): string {
     replay,
     alwaysWritable,
     decisions,
+    requestIds,
     coldReads,
     smallTables,
     blobs,
@@ -199,6 +202,7 @@ function replayArguments(seed: number): string {
   if (consistent) flags.push('--consistent');
   if (replay) flags.push('--replay');
   if (decisions) flags.push('--decisions');
+  if (requestIds) flags.push('--request-ids');
   if (alwaysWritable) flags.push('--always-writable');
   if (replacesDisks) flags.push('--replace-disks');
   if (forgetsDeletes) flags.push('--forget-deletes');
@@ -295,6 +299,7 @@ function readFlags() {
         consistent: { type: 'boolean', default: false },
         replay: { type: 'boolean', default: false },
         decisions: { type: 'boolean', default: false },
+        'request-ids': { type: 'boolean', default: false },
         'always-writable': { type: 'boolean', default: false },
         shards: { type: 'string' },
         rerun: { type: 'string', default: '10' },

@@ -73,6 +73,8 @@ export interface Settings {
   /** Another database is a small cache: cache-load.ts. */
   readonly evicts?: boolean;
   readonly localDecisions?: boolean;
+  /** The clients of the workload `decisions` repeat their writes with request ids. */
+  readonly requestIds?: boolean;
 }
 
 export interface SettingsOverrides {
@@ -101,6 +103,8 @@ export interface SettingsOverrides {
   readonly localDecisions?: boolean;
   /** The clients rely on exact decisions. */
   readonly decisions?: boolean;
+  /** Like `decisions`, and the clients repeat each uncertain write with its request id. */
+  readonly requestIds?: boolean;
   readonly replay?: boolean;
   readonly keepsChanges?: boolean;
   /** The replay uses an always-writable database. */
@@ -159,6 +163,10 @@ export function drawSettings(random: RandomStream, overrides: SettingsOverrides 
       coldReads: true,
       engine: { ...warm.engine, memtableSizeBytes: 16_384, blockCacheSizeBytes: 8192 },
     };
+  }
+  if (overrides.requestIds) {
+    const drawn = drawDecisions(random, { ...overrides, requestIds: false });
+    return { ...drawn, workloads: ['decisions', 'request-ids'], requestIds: true };
   }
   if (overrides.decisions) return drawDecisions(random, overrides);
   if (overrides.replay) return (overrides.alwaysWritable ? drawOwnKeys : drawReplay)(random, overrides);

@@ -34,6 +34,7 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--cold-reads', '--blobs', '--replay'], seeds: 20 },
   { script: 'sim', flags: ['--cold-reads', '--blobs', '--replay', '--always-writable'], seeds: 20 },
   // Locks, queues, balances and ids of an always-writable database are linearizable under all faults.
+  { script: 'sim', flags: ['--request-ids', '--operations', '150'], seeds: 200 },
   { script: 'sim', flags: ['--decisions', '--nodes', '3', '--operations', '150'], seeds: 300 },
   { script: 'sim', flags: ['--decisions', '--nodes', '5', '--operations', '150'], seeds: 300 },
   { script: 'sim', flags: ['--decisions', '--datacenters', '2', '--operations', '150'], seeds: 100 },

@@ -39,7 +39,8 @@ export {
 } from './raft/storage.ts';
 export { addressOfKey, hasShortKey, transientKey } from './records/address.ts';
 export { firstAddressOf, sizeOfBundle } from './records/bundle.ts';
-export { mayExpire, timeOfWrite } from './records/operation.ts';
+export { ID_REUSED, mayExpire, timeOfWrite } from './records/operation.ts';
+export { REQUEST_ID_BYTES, REQUEST_WINDOW_MS } from './records/request-runs.ts';
 export type { DocumentPut } from './records/operation-types.ts';
 export {
   hasOmitted,

@@ -12,6 +12,7 @@ import {
 import { lacksDeadline } from '../../../packages/replication/src/records/lineage.ts';
 import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import { CLOCKS_APART_MS } from '../../../packages/node/src/peers/agreed-clock.ts';
+import { isOfRequest } from '../../../packages/replication/src/records/request-runs.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { isSame, type WriteRecord } from '../models/history.ts';
 import { examined } from '../observers/examined.ts';
@@ -67,7 +68,9 @@ export function winnersAreShown({ byKey, nowMs, cluster }: FinalState): void {
     const shown = siblings(record, nowMs);
     for (const value of record.values) {
       if (value.tombstone) continue;
-      const isShown = shown.some((other) => isSame(other.dot, value.dot) || areOneWrite(other, value));
+      const id = record.runs?.find(({ dot }) => isSame(dot, value.dot))?.id;
+      const isSameWrite = (other) => areOneWrite(other, value) || isOfRequest(record, id, other);
+      const isShown = shown.some((other) => isSame(other.dot, value.dot) || isSameWrite(other));
       const deadlines = deadlinesOf(lenderOfDeadline(value, record) ?? value, record);
       examined('I22 final values');
       if (isShown === isAlive(deadlines, nowMs)) continue;

@@ -1,7 +1,15 @@
 /** Reads what the decisions have left, and checks the clients' calls against it (models/decisions.ts). */
 import type { Reads, ReadsOptions } from './silence.ts';
 import { EVENT } from '../world/scheduler.ts';
-import { checkBank, checkIds, checkLock, checkQueue, checkStream, OPENING_BALANCE } from '../models/decisions.ts';
+import {
+  checkBank,
+  checkIds,
+  checkLock,
+  checkQueue,
+  checkStream,
+  OPENING_BALANCE,
+  checkPuts,
+} from '../models/decisions.ts';
 import type { Settings } from '../swarm.ts';
 import { accountsOf } from '../workloads/decisions.ts';
 import { isOk, type Reply, textOf } from '../workloads/kind.ts';
@@ -16,7 +24,7 @@ export function areDecisionsExact({ n, w, faults, localDecisions }: Settings): b
 
 /** Each read is a script, so it also shows that the slot can decide again. */
 export function readDecided({ cluster, history, clients, scheduler, random }: ReadsOptions): Reads {
-  const { increments, transfers, locks, added, taken } = history.decisions;
+  const { increments, transfers, locks, added, taken, puts } = history.decisions;
   const checks: (() => void)[] = [];
   let open = 0;
   const reads = {
@@ -26,19 +34,17 @@ export function readDecided({ cluster, history, clients, scheduler, random }: Re
       return open === 0;
     },
   };
-  const read = (keys: readonly string[], body: string, check: (reply: never) => void): void => {
+  const read = (keys: readonly string[], body: string, check: (reply: never) => void): void =>
+    send(['EVAL', `return ${body}`, `${keys.length}`, ...keys], check);
+  const send = (words: readonly string[], check: (reply: never) => void): void => {
     open++;
     const ask = (): void =>
-      clients.command(
-        random.pick(cluster.up),
-        [...IN_ONE_DATACENTER, 'EVAL', `return ${body}`, `${keys.length}`, ...keys],
-        (reply) => {
-          reads.failure = `${body} of ${keys}: ${textOf(reply)}`;
-          if (!isOk(reply)) return void scheduler.after(RETRY_MS, { node: -1, kind: EVENT.harness }, ask);
-          checks.push(() => check(reply as never));
-          open--;
-        },
-      );
+      clients.command(random.pick(cluster.up), [...IN_ONE_DATACENTER, ...words], (reply) => {
+        reads.failure = `${words.join(' ')}: ${textOf(reply)}`;
+        if (!isOk(reply)) return void scheduler.after(RETRY_MS, { node: -1, kind: EVENT.harness }, ask);
+        checks.push(() => check(reply as never));
+        open--;
+      });
     ask();
   };
   for (const [key, calls] of increments) {
@@ -66,6 +72,8 @@ export function readDecided({ cluster, history, clients, scheduler, random }: Re
         ),
       );
   }
+  for (const [key, calls] of puts)
+    send(['KVD.GET', key], ([, values]: [Reply, Reply[]]) => checkPuts(key, calls, values.map(textOf)));
   for (const [key, attempts] of locks) checks.push(() => checkLock(key, attempts));
   return reads;
 }

@@ -36,6 +36,12 @@ export interface JobCall extends Call {
   id?: string;
 }
 
+/** A KVD.PUT with a request id, and the siblings that its client has read. */
+export interface Put extends Pick<Call, 'result'> {
+  readonly value: string;
+  readonly replaces: readonly string[];
+}
+
 export const OPENING_BALANCE = 100;
 export const ACCOUNTS = 3;
 
@@ -46,6 +52,9 @@ export class DecisionHistory {
   readonly locks = new Map<string, LockAttempt[]>();
   readonly added = new Map<string, JobCall[]>();
   readonly taken = new Map<string, JobCall[]>();
+  readonly puts = new Map<string, Put[]>();
+  /** How many request ids the clients have used. */
+  requestIds = 0;
 }
 
 function fail(check: string, key: string, message: string): never {
@@ -189,5 +198,22 @@ function checkTakenOnce(check: 'jobs' | 'entries', key: string, taken: readonly 
   for (const [job, same] of Map.groupBy(taken, (call) => call.job)) {
     examined(`I57 ${check}`);
     if (same.length > 1) fail(check, key, `${job} was taken twice: ${same.map(at).join(', and ')}`);
+  }
+}
+
+/** I58: a put with a request id is one write. No read shows it twice, and it stays away once it is replaced. */
+export function checkPuts(key: string, puts: readonly Put[], final: readonly string[]): void {
+  const broken = (message: string): never => {
+    throw new InvariantViolation('I58 puts with ids', message, key);
+  };
+  for (const shown of [final, ...puts.map(({ replaces }) => replaces)])
+    if (new Set(shown).size < shown.length) broken(`a read shows a value twice: ${shown}`);
+  for (const { value, result } of puts) {
+    examined('I58 puts with ids');
+    const replacers = puts.filter((each) => each.result !== 'failed' && each.replaces.includes(value));
+    const replacer = replacers.find((each) => each.result === 'ok');
+    if (final.includes(value) && replacer) broken(`${value} is back, although ${replacer.value} has replaced it`);
+    if (final.includes(value) && result === 'failed') broken(`${value} is stored, although its put has failed`);
+    if (result === 'ok' && !final.includes(value) && replacers.length === 0) broken(`${value} is lost`);
   }
 }

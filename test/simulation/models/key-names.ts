@@ -44,12 +44,12 @@ export function addressOfName(name: string, generation: number): Buffer {
 
 /** Whether it is one of those keys: `n` for counters, and so on. */
 export function isOfKind(name: string, letter: string): boolean {
-  return name.startsWith(letter, name.indexOf('/') + 1);
+  return name.startsWith(letter, name.indexOf('/') + 1) && !name.includes(':kvd:request:');
 }
 
 /** The history does not check the values of collections, of the nodes' own keys, and of keys whose replies are compared with Redis. */
 export function isLookedAtApart(name: string): boolean {
-  return isOfKind(name, 'o') || isCollection(name) || isOfKind(name, 'kvd:');
+  return isOfKind(name, 'o') || isCollection(name) || isOfKind(name, 'kvd:') || name.includes(':kvd:request:');
 }
 
 /** The key, or a part of it. */

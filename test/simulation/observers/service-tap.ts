@@ -12,6 +12,7 @@
 import { clusterOf } from '../../../packages/node/src/always-writable/commands/cluster-access.ts';
 import { decides } from '../../../packages/node/src/always-writable/requests/command-classes.ts';
 import {
+  type CommandsOperation,
   type Consistency,
   decodeRecord,
   decodeRecordContext,
@@ -31,6 +32,8 @@ import type { RequestOptions } from '../../../packages/node/src/always-writable/
 import { fitted } from '../../../packages/node/src/cluster/keyspaces/consistency.ts';
 import type { FlushOutcome } from '../../../packages/node/src/cluster/databases/flush.ts';
 import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
+import { ONCE } from '../../../packages/node/src/database/executor/request-record.ts';
+import { tokenOfRequestKey } from '../../../packages/node/src/key-formats/request-keys.ts';
 import { COMMAND_TABLE } from '../world/command-table.ts';
 import { idOfRequest } from '../../../packages/replication/src/crdt/delta.ts';
 import type { ClientsWorld } from '../clients.ts';
@@ -127,11 +130,12 @@ export class ServiceTap {
     const { cluster, history, scheduler, acknowledgements } = this.#world;
     if (isLookedAtApart(keyName(services.database, key)))
       return entryOf(services).write(key, operation, consistency, done, options);
-    if (operation.type === 'commands') return done(NOT_TAPPED);
+    const meant = operation.type === 'commands' ? namedAddition(operation) : operation;
+    if (meant === undefined) return done(NOT_TAPPED);
     const madeIn = options?.madeIn ?? { generation: services.generation() };
     const ring = latestRing(cluster);
     const write = history.begin({
-      ...meaningOf(operation),
+      ...meaningOf(meant),
       decides: decides(COMMAND_TABLE, operation),
       isJoint: operation.type === 'put' && operation.joint !== undefined,
       key: keyName(services.database, key),
@@ -287,6 +291,12 @@ const NO_MEANING = {
   amount: undefined,
   requestId: undefined,
 };
+
+/** The addition of an INCRBY or INCRBYFLOAT with a request id. Undefined for any other commands. */
+function namedAddition({ commands: [once, command] }: CommandsOperation): WriteOperation | undefined {
+  if (!ONCE.equals(once[0]) || !String(command[0]).startsWith('INCRBY')) return undefined;
+  return { type: 'add-float', delta: String(command[2]), requestToken: tokenOfRequestKey(once[1]) };
+}
 
 /** What an operation asks for, as the history keeps it. */
 function meaningOf(operation: WriteOperation): Meaning {

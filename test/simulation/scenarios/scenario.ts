@@ -131,8 +131,8 @@ export class Scenario {
   }
 
   /** Sends a command on a new connection, beside any others. */
-  call(machine: Machine, words: readonly string[], done: (reply: Reply) => void): void {
-    this.#clients.command(machine, words, done);
+  call(machine: Machine, words: readonly string[], done: (reply: Reply) => void, database = 0): void {
+    this.#clients.command(machine, words, done, database);
   }
 
   /** Opens a connection, and returns a function that sends a command on it without running the simulation. */

@@ -1,6 +1,7 @@
 /** Clients that rely on exact decisions: ids, a bank, locks, a queue and a consumer group in each of a few slots. */
 import { ACCOUNTS, type Call, OPENING_BALANCE } from '../models/decisions.ts';
 import { isOk, LOST, type Reply, resultOf, type Step, textOf, type WorkloadKind } from './kind.ts';
+import { callOnce } from './request-ids.ts';
 
 const SLOTS = 4;
 /** A client makes several calls in a row, so that a fault finds it in the middle of one. */
@@ -34,7 +35,8 @@ function noted<Each extends Call>(
 ): void {
   const call = { beginMs: step.nowMs(), endMs: Infinity, result: 'unknown', ...facts } as Each;
   calls.getOrInsert(key, []).push(call);
-  step.call(words, (reply) => {
+  const send = step.settings.requestIds && words[0] !== 'EXEC' ? callOnce.bind(undefined, step) : step.call;
+  send(words, (reply) => {
     [call.endMs, call.result] = [step.nowMs(), resultOf(reply)];
     done(reply, call);
   });

@@ -31,6 +31,7 @@ import { OWN_KEYS_KINDS } from './own-keys.ts';
 import { PIPELINE_KINDS } from './pipelines.ts';
 import { QUESTION_KINDS } from './questions.ts';
 import { REGISTER_KINDS } from './registers.ts';
+import { REQUEST_ID_KINDS } from './request-ids.ts';
 import { SCAN_KINDS } from './scan.ts';
 import { SCRIPT_KINDS } from './scripts.ts';
 import { STREAM_KINDS } from './streams.ts';
@@ -48,6 +49,7 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   cells: CELL_KINDS,
   appends: APPEND_KINDS,
   decisions: DECISION_KINDS,
+  'request-ids': REQUEST_ID_KINDS,
   latest: LATEST_KINDS,
   handovers: HANDOVER_KINDS,
   owned: OWNED_KINDS,

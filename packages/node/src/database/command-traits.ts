@@ -51,8 +51,6 @@ export interface CommandTraits extends Omit<DataCommand, 'subcommands' | 'varian
   readonly runAgain?: Run;
   /** For an EXEC that may share a request with its neighbours in a pipeline: its commands. */
   readonly queued?: readonly (readonly Buffer[])[];
-  /** May be given an id by KVD.WITH REQUEST, under which it takes effect once. */
-  readonly repeatable?: boolean;
   /** The name, with that of the command if this is a subcommand. Set for the specs of the command table. */
   readonly fullName?: string;
   /** The keys that count as hits or misses. `sources`: all but the first. The last two depend on the options. */

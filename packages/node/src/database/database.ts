@@ -10,10 +10,11 @@ import type { WatchedKey } from '../sessions/watched-key.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
 import type { DenialLog } from '../stats/denial-log.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
-import type { KeyspaceSettings, NodeResources } from './collaborators.ts';
+import type { KeyspaceSettings, Membership, NodeResources } from './collaborators.ts';
 import type { CommandTraits } from './command-traits.ts';
 import type { Caches } from './eviction/cache.ts';
 import type { DatabaseStatus } from './node-stats.ts';
+import type { NamedRequest } from './request-ids.ts';
 
 /** The one interface through which commands reach a database, and the values that pass through it. */
 
@@ -89,6 +90,7 @@ export interface DatabaseServices extends DatabasePlace, NodeResources, Keyspace
    */
   livesFromMs(): number;
   ring(): Ring;
+  readonly versions: Membership['versions'];
   readonly caches: Caches;
   /** The keys that the clients of this node use most. */
   readonly hot: HotKeys;
@@ -177,8 +179,8 @@ export interface Call<Services = DatabaseServices> {
   readonly args: readonly Buffer[];
   /** The consistency settings that KVD.WITH gives for this command. If undefined, the session's settings apply. */
   readonly overrides: ConsistencyOverrides | undefined;
-  /** The client's own id for the request, 16 bytes, set by KVD.WITH REQUEST. Only for specs that are `repeatable`. */
-  readonly requestToken?: Uint8Array | undefined;
+  /** Set for a write behind KVD.WITH REQUEST. */
+  readonly request?: NamedRequest | undefined;
   /** Set by KVD.LOCAL: use only this node's own store. */
   readonly local: boolean;
   /**
@@ -194,8 +196,8 @@ export type Handler<Services = DatabaseServices> = (call: Call<Services>) => voi
 
 /** A call like `call`, with the given fields replaced. */
 export function derivedCall<Services>(call: Call<Services>, changes: Partial<Call<Services>>): Call<Services> {
-  const { services, session, protocol, args, overrides, requestToken, local, via, reply } = call;
-  return { services, session, protocol, args, overrides, requestToken, local, via, reply, ...changes };
+  const { services, session, protocol, args, overrides, request, local, via, reply } = call;
+  return { services, session, protocol, args, overrides, request, local, via, reply, ...changes };
 }
 
 /**

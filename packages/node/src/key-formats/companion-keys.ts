@@ -34,6 +34,10 @@ export class CompanionKeys {
     return name;
   }
 
+  digitsOf(name: Buffer): string {
+    return name.toString('latin1', name.length - this.suffixBytes + this.#infix.length, name.length - ENDING_BYTES);
+  }
+
   /** Whether the name that ends at `end` is that of such a companion. */
   matches(bytes: Uint8Array, end: number = bytes.length): boolean {
     const [infix, at] = [this.#infix, end - this.suffixBytes];

@@ -21,6 +21,10 @@ export function requestKeyOf(key: Buffer, token: Uint8Array): Buffer {
   return REQUESTS.nameOf(key, Buffer.from(token).toString('hex'));
 }
 
+export function tokenOfRequestKey(key: Buffer): Uint8Array {
+  return Buffer.from(REQUESTS.digitsOf(key), 'hex');
+}
+
 export function isRequestKey(key: Uint8Array): boolean {
   return REQUESTS.matches(key);
 }

@@ -38,6 +38,7 @@ export function buildServices(parts: NodeParts, machines: NodeMachines, stats: (
     nowMs: () => parts.replica.nowMs(),
     livesFromMs: () => parts.clock.livesFromMs(),
     ring: () => placement.ring,
+    versions: parts.versions,
     databases: () => [...new Set([...parts.databases.list, ...parts.consistent.numbers])].sort((a, b) => a - b),
   };
   const all: DatabaseServices[] = [];

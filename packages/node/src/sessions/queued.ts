@@ -13,4 +13,6 @@ export interface QueuedCommands {
   changesRights: boolean;
   /** The options of `KVD.WITH … MULTI`. */
   readonly overrides: ConsistencyOverrides | undefined;
+  /** The hash of the id of `KVD.WITH REQUEST id MULTI`. */
+  readonly requestToken?: Uint8Array | undefined;
 }

@@ -21,6 +21,7 @@ import type { Actor, Dot } from '../clocks/dot.ts';
 import { asBuffer } from '../wire/encoding.ts';
 import { type HybridTime, wallMsOf } from '../clocks/hybrid-clock.ts';
 import { VersionVector } from '../clocks/version-vector.ts';
+import { withRuns } from '../records/request-runs.ts';
 import {
   type AbsorbedByActor,
   type AbsorbedRequests,
@@ -268,7 +269,9 @@ export function addToCounter(
   };
   const context = (record?.context ?? VersionVector.EMPTY).with(dot);
   const [values, removed] = [placed(beside, value), record?.removed];
-  return removed === undefined ? { type: 0, context, values } : { type: 0, context, removed, values };
+  const added: DottedRecord =
+    removed === undefined ? { type: 0, context, values } : { type: 0, context, removed, values };
+  return record?.runs === undefined ? added : withRuns(added, record.runs, undefined);
 }
 
 /** Values ascend by dot; an actor has one delta, but may have registers of earlier dots. */

@@ -17,6 +17,8 @@ export interface OperationContext {
   /** The coordinator's time, for deadlines. */
   readonly nowMs: number;
   readonly requestId: RequestId;
+  /** The `requestId` of a put or delete. */
+  readonly clientRequestId?: string;
   /** By the entry node's hybrid clock, when the write was first sent; undefined: it did not say. */
   readonly sending?: Sending | undefined;
   /** For a part of a joint write: its time, and whether that is recent enough to be the value's hybrid time. */

@@ -17,6 +17,8 @@ export interface PutOperation {
   readonly answer?: 'presence';
   /** Only for a plain SET that is a request of its own. */
   readonly joint?: Joint;
+  /** The client's id of a request of its own, with one character for each byte (request-runs.ts). */
+  readonly requestId?: string;
 }
 
 /** Names a write that replaces keys of several slots. `firstTime` differs from `time` in its second round. */
@@ -35,6 +37,8 @@ export interface DeleteOperation {
   readonly type: 'delete';
   readonly supersedes: Supersedes;
   readonly answer?: 'presence';
+  /** As in PutOperation. */
+  readonly requestId?: string;
 }
 
 /** EXPIRE family and PERSIST. Not applied when the key is absent. A deadline in the past deletes, as in Redis. */

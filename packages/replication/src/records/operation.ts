@@ -41,10 +41,12 @@ import {
   stripExpired,
   winner,
   winningRegister,
+  latestRegister,
 } from './record.ts';
 import type { Dot } from '../clocks/dot.ts';
 import { type Inheritance, inheritanceOf, openLineage } from './lineage.ts';
-import { decodeSeen } from './seen-context.ts';
+import { findRun, RUNS_MAX } from './request-runs.ts';
+import { decodeSeen, seenByClient } from './seen-context.ts';
 
 interface MarkedStamp extends Stamp {
   readonly stable: HybridTime | undefined;
@@ -64,6 +66,11 @@ export const UNCLEAR: Applied = {
   unclear: true,
 };
 
+export const ID_REUSED = 'ERR kvd: the request id was used for another command; give each request an id of its own';
+const ID_FORGOTTEN: Applied = {
+  rejected: `NOID kvd: the key remembers the ids of its last ${RUNS_MAX} writes, and this one may be older; read the key again, and write with the new context`,
+};
+
 const TWO_WRITES: Applied = { rejected: 'ERR kvd: a delete and an increment cannot be combined in one write' };
 
 const NO_BYTES = Buffer.alloc(0);
@@ -79,6 +86,7 @@ export function applyOperation(
   context: OperationContext,
 ): Applied {
   const { sending, requestId } = context;
+  if ('requestId' in operation) return runOnce(base, operation, context);
   if (sending?.repeated === true) {
     const before = winnerOf(base, context);
     const finding = findRepeated(base, before, operation, { since: sending.since, requestId });
@@ -86,6 +94,19 @@ export function applyOperation(
     if (finding === 'ran') return ranBefore(base as DottedRecord, operation.type === 'put' ? undefined : before);
   }
   return run(base, operation, context);
+}
+
+/** Runs a put or delete that has a client's request id, unless the record shows that it has run. */
+function runOnce(
+  base: DottedRecord | undefined,
+  operation: PutOperation | DeleteOperation,
+  context: OperationContext,
+): Applied {
+  const id = operation.requestId as string;
+  const finding = base === undefined ? 'new' : findRun(base, id, seenByClient(operation)?.vector, context.nowMs);
+  if (finding === 'ran') return ranBefore(base as DottedRecord, undefined);
+  if (finding === 'other') return { rejected: ID_REUSED };
+  return finding === 'unknown' ? ID_FORGOTTEN : runOne(base, operation, { ...context, clientRequestId: id });
 }
 
 /** The result when the operation only merges: the base already has the merged state. */
@@ -227,6 +248,7 @@ function write(
     bound: isElement ? context.bound : undefined,
     jointTime: joint !== undefined && joint.time < hybridTime ? joint.time : undefined,
     siblingsBytesMax: siblingsBytesMax(context.valueBytesMax),
+    requestId: context.clientRequestId,
   });
 }
 
@@ -246,12 +268,18 @@ function put(base: DottedRecord | undefined, operation: PutOperation, context: O
   const applied = condition === undefined || (condition === 'present') === (before !== undefined);
   const result = resultOf(applied, before, operation.answer);
   if (!applied) return { record: undefined, result };
-  const deadlineMs = deadline === 'keep' ? before && deadlineMsOf(before) : deadline;
+  // A write with a context may replace a value that a later delete hides from GET.
+  const kept = deadline !== 'keep' || operation.supersedes === 'held' ? before : (before ?? latestShown(base, context));
+  const deadlineMs = deadline === 'keep' ? kept && deadlineMsOf(kept) : deadline;
   const isPast = deadlineMs !== undefined && deadlineMs <= context.nowMs;
   const value = isPast ? 'tombstone' : operation.value;
   const changed = deadline === 'keep' && operation.supersedes === 'held' && !isPast ? (before ?? 'absent') : undefined;
   const record = write(base, operation.supersedes, value, deadlineMs, context, changed);
   return { record: 'isDocument' in operation && !isPast ? asDocument(record, operation.value) : record, result };
+}
+
+function latestShown(base: DottedRecord | undefined, { nowMs }: OperationContext): LiveValue | undefined {
+  return base && (latestRegister(siblings(base, nowMs)) as LiveValue | undefined);
 }
 
 /** Marks the value with these bytes as a JSON document. */

@@ -9,7 +9,9 @@
  * cover cannot be written. All that replicas must agree on is in the header, which is what anti-entropy hashes; whether
  * expired bytes were stripped is each replica's own affair, and is told in the body.
  *
- * In type 1, the version vector `removed` follows the context. Values ascend by dot, and fixed integers are big-endian.
+ * The type has two flags. With 1, the version vector `removed` follows the context. With 2, the runs of requests come
+ * next: a varint count of 1 to 256, then ascending by time and dot: id (12 bytes), actor, varint counter, hybrid time.
+ * Values ascend by dot, and fixed integers are big-endian.
  *
  *   size             field of a value header
  *   varint + varint  dot: the actor's index in the context, and the counter's distance below the context's
@@ -29,7 +31,7 @@
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../wire/checksum.ts';
 import { decodeDelta } from '../crdt/delta.ts';
-import { ACTOR_BYTES, type Dot } from '../clocks/dot.ts';
+import { ACTOR_BYTES, type Dot, type Actor } from '../clocks/dot.ts';
 import {
   arrayFor,
   asBuffer,
@@ -39,11 +41,19 @@ import {
   writeUint64,
   writeVarint,
   writeUint32,
+  ByteWriter,
 } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
-import { type DottedRecord, type DottedValue, type LiveValue, RECORD_TYPE_STRING } from './record-types.ts';
+import {
+  type DottedRecord,
+  type DottedValue,
+  type LiveValue,
+  RECORD_TYPE_STRING,
+  type RequestRun,
+} from './record-types.ts';
 import type { Deadline } from './record.ts';
 import { VersionVector } from '../clocks/version-vector.ts';
+import { compareRuns, REQUEST_ID_BYTES, RUNS_MAX } from './request-runs.ts';
 
 // On disk and on the wire.
 export const FORMAT = 1;
@@ -57,6 +67,8 @@ const FLAG_DOCUMENT = 64;
 const FLAGS_KNOWN = 127;
 /** The type of a record whose context is followed by what was removed with a collection. */
 export const TYPE_WITH_REMOVED = 1;
+/** The flag in the type of a record that lists the runs of requests. */
+const TYPE_WITH_RUNS = 2;
 export const BODY_HELD = 0;
 const BODY_STRIPPED = 1;
 
@@ -71,22 +83,41 @@ const TIME_BYTES = 8;
 const CHECKSUM_BYTES = 4;
 /** Index, delta, time. */
 const DEADLINE_BYTES_MIN = 3;
+const RUN_BYTES_MIN = REQUEST_ID_BYTES.all + ACTOR_BYTES + 1 + TIME_BYTES;
 export const NO_DEADLINES: readonly Deadline[] = [];
 
 /** The record's one encoding. */
 export function encodeRecord(record: DottedRecord): Buffer {
   const { context, values, removed } = record;
+  const runs = record.runs && encodeRuns(record.runs);
   let length = PREFIX_BYTES + context.encodedLength + (removed?.encodedLength ?? 0) + varintLength(values.length);
+  length += runs?.length ?? 0;
   for (const value of values) length += headerLengthOf(value, context) + bodyLengthOf(value);
   const target = Buffer.allocUnsafe(length);
   target[0] = FORMAT;
-  target[1] = removed === undefined ? RECORD_TYPE_STRING : TYPE_WITH_REMOVED;
+  target[1] = (removed === undefined ? 0 : TYPE_WITH_REMOVED) | (runs === undefined ? 0 : TYPE_WITH_RUNS);
   let at = context.writeTo(target, PREFIX_BYTES);
   if (removed !== undefined) at = removed.writeTo(target, at);
+  if (runs !== undefined) {
+    target.set(runs, at);
+    at += runs.length;
+  }
   at = writeVarint(target, at, values.length);
   for (const value of values) at = writeHeader(target, at, value, context);
   for (const value of values) at = writeBody(target, at, value);
   return target;
+}
+
+function encodeRuns(runs: readonly RequestRun[]): Buffer {
+  const writer = new ByteWriter(runs.length * (RUN_BYTES_MIN + 4));
+  writer.varint(runs.length);
+  for (const { id, dot, time } of runs) {
+    writer.latin1(id);
+    writer.latin1(dot.actor);
+    writer.varint(dot.counter);
+    writer.uint64(time);
+  }
+  return writer.finish();
 }
 
 function dotLength(dot: Dot, context: VersionVector): number {
@@ -218,11 +249,12 @@ export function decodeOutline(bytes: Uint8Array): DottedRecord {
 
 function decode(bytes: Uint8Array, verify: boolean, takesOutline = false): DottedRecord {
   const reader = new ByteReader(bytes, 'REPLICATION_BAD_RECORD');
-  const { type, context, removed } = readPrefix(reader);
+  const { type, context, removed, runs } = readPrefix(reader);
   const values = readHeaders(reader, context);
   for (const value of values) readBody(reader, value, verify, takesOutline && hasOutline(values));
   reader.end();
-  return removed === undefined ? { type, context, values } : { type, context, removed, values };
+  const record = removed === undefined ? { type, context, values } : { type, context, removed, values };
+  return runs === undefined ? record : { ...record, runs };
 }
 
 /**
@@ -297,12 +329,30 @@ function readPrefix(reader: ByteReader): Omit<DottedRecord, 'values'> {
   const format = reader.uint8();
   if (format !== FORMAT) reader.fail(`record format ${format}, expected ${FORMAT}`);
   const type = reader.uint8();
-  if (type > TYPE_WITH_REMOVED) reader.fail(`record type ${type}, expected 0 to ${TYPE_WITH_REMOVED}`);
+  if (type > (TYPE_WITH_REMOVED | TYPE_WITH_RUNS)) reader.fail(`record type ${type}, expected 0 to 3`);
   const context = VersionVector.read(reader);
   if (type === RECORD_TYPE_STRING) return { type: RECORD_TYPE_STRING, context };
-  const removed = VersionVector.read(reader);
-  if (removed.isEmpty) reader.fail('an empty vector of what was removed');
-  return { type: RECORD_TYPE_STRING, context, removed };
+  const removed = (type & TYPE_WITH_REMOVED) === 0 ? undefined : VersionVector.read(reader);
+  if (removed?.isEmpty) reader.fail('an empty vector of what was removed');
+  const prefix = { type: RECORD_TYPE_STRING, context, removed } as const;
+  return (type & TYPE_WITH_RUNS) === 0 ? prefix : { ...prefix, runs: readRuns(reader) };
+}
+
+function readRuns(reader: ByteReader): readonly RequestRun[] {
+  const runs: RequestRun[] = [];
+  const count = reader.count(RUN_BYTES_MIN);
+  if (count === 0 || count > RUNS_MAX) reader.fail(`${count} runs of requests`);
+  while (runs.length < count) {
+    const [id, previous] = [reader.latin1(REQUEST_ID_BYTES.all), runs.at(-1)];
+    const run = {
+      id,
+      dot: { actor: reader.latin1(ACTOR_BYTES) as Actor, counter: reader.varint() },
+      time: reader.uint64(),
+    };
+    if (previous !== undefined && compareRuns(previous, run) >= 0) reader.fail('runs of requests do not ascend');
+    runs.push(run);
+  }
+  return runs;
 }
 
 function readHeaders(reader: ByteReader, context: VersionVector): MutableValue[] {

@@ -68,4 +68,15 @@ export interface DottedRecord {
    * For a key that is or was a collection: elements written under these dots are gone, even if a node still holds them.
    */
   readonly removed?: VersionVector | undefined;
+  /** The recent writes with a client's request id, ascending by time and dot. Never empty. See request-runs.ts. */
+  readonly runs?: readonly RequestRun[];
+}
+
+/** One run of a put or delete that has a client's request id. */
+export interface RequestRun {
+  /** Has one character for each byte. */
+  readonly id: string;
+  /** The dot and the hybrid time of the value that the run has written. */
+  readonly dot: Dot;
+  readonly time: HybridTime;
 }

@@ -42,7 +42,9 @@ import {
   type DottedValue,
   type LiveValue,
   RECORD_TYPE_STRING,
+  type RequestRun,
 } from './record-types.ts';
+import { compareRuns, oncePerRequest, withRuns } from './request-runs.ts';
 
 export { deadlineMsOf, FOREVER_MS } from './deadline.ts';
 export type { Deadline } from './record-types.ts';
@@ -101,6 +103,8 @@ export interface RecordWrite {
   readonly bound?: Bound | undefined;
   /** For a part of a joint write: the time of that write, if it is earlier than `hybridTime`. See joint-time.ts. */
   readonly jointTime?: HybridTime | undefined;
+  /** The client's id of the request. See request-runs.ts. */
+  readonly requestId?: string | undefined;
 }
 
 /**
@@ -115,7 +119,8 @@ export function applyWrite(base: DottedRecord | undefined, write: RecordWrite): 
     const before = base?.context ?? VersionVector.EMPTY;
     const held = base?.values ?? NO_VALUES;
     const values = [absorbing(written, held, NO_VALUES, write)];
-    return recordOf(before.with(write.dot), values, removedAfter(base, held, before, write));
+    const record = recordOf(before.with(write.dot), values, removedAfter(base, held, before, write));
+    return (base?.runs ?? write.requestId) === undefined ? record : withRunOf(write, base, record);
   }
   const superseded = write.supersedes === 'nothing' ? VersionVector.EMPTY : write.supersedes;
   if (superseded.covers(write.dot)) {
@@ -135,7 +140,13 @@ export function applyWrite(base: DottedRecord | undefined, write: RecordWrite): 
   assertBytes(kept, dropped, written, write.siblingsBytesMax);
   const values = [...kept, absorbing(written, dropped, kept, write)];
   const context = (base?.context ?? VersionVector.EMPTY).join(superseded).with(write.dot);
-  return recordOf(context, values.sort(byDot), removedAfter(base, dropped, superseded, write));
+  const record = recordOf(context, values.sort(byDot), removedAfter(base, dropped, superseded, write));
+  return (base?.runs ?? write.requestId) === undefined ? record : withRunOf(write, base, record);
+}
+
+function withRunOf(write: RecordWrite, base: DottedRecord | undefined, record: DottedRecord): DottedRecord {
+  const { requestId: id, dot, hybridTime: time } = write;
+  return withRuns(record, base?.runs ?? [], id === undefined ? undefined : [{ id, dot, time }]);
 }
 
 function recordOf(
@@ -284,8 +295,11 @@ export function mergeRecords(left: DottedRecord, right: DottedRecord): DottedRec
   const removed = right.removed === undefined ? left.removed : (left.removed?.join(right.removed) ?? right.removed);
   const kept = withoutFirstHeaders(withDeadlines(merged, left, right));
   const values = removed === undefined || kept.length < 2 ? kept : withoutEndedDeadlines(kept, removed);
-  if (context === left.context && values === left.values && removed === left.removed) return left;
-  return recordOf(context, withRegister(values, left.values, right.values), removed);
+  const isSame = context === left.context && values === left.values && removed === left.removed;
+  const record = isSame ? left : recordOf(context, withRegister(values, left.values, right.values), removed);
+  if ((left.runs ?? right.runs) === undefined) return record;
+  const united = withRuns(record, left.runs ?? [], right.runs);
+  return isSame && united.values === left.values && united.runs === left.runs ? left : united;
 }
 
 /**
@@ -549,7 +563,8 @@ export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] 
   const all = asOneWrite(withSharedDeadline(record)).filter(
     (value): value is LiveValue => !value.delta && isShown(value, nowMs),
   );
-  const shown = all.filter((value, i) => !all.slice(0, i).some((other) => areOneWrite(other, value)));
+  const distinct = all.filter((value, i) => !all.slice(0, i).some((other) => areOneWrite(other, value)));
+  const shown = record.runs === undefined || distinct.length < 2 ? distinct : oncePerRequest(distinct, record.runs);
   if (!isCounter(record)) return shown;
   const bases = shown.length === 0 ? [undefined] : shown;
   return bases.map((base) => counterValue(record, base, nowMs)).filter((value) => value !== undefined);
@@ -651,7 +666,12 @@ export function recordsEqual(left: DottedRecord, right: DottedRecord): boolean {
   if (left === right) return true;
   if (left.values.length !== right.values.length || !left.context.equals(right.context)) return false;
   if (left.removed !== right.removed && !(left.removed && right.removed?.equals(left.removed))) return false;
+  if (left.runs !== right.runs && !runsEqual(left.runs, right.runs)) return false;
   return left.values.every((value, i) => valuesEqual(value, right.values[i] as DottedValue));
+}
+
+function runsEqual(left: readonly RequestRun[] = [], right: readonly RequestRun[] = []): boolean {
+  return left.length === right.length && left.every((run, i) => compareRuns(run, right[i] as RequestRun) === 0);
 }
 
 function valuesEqual(left: DottedValue, right: DottedValue): boolean {

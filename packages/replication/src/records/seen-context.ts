@@ -19,6 +19,7 @@ import { ByteReader } from '../wire/encoding.ts';
 import type { WriteOperation } from '../wire/messages.ts';
 import { VersionVector } from '../clocks/version-vector.ts';
 import type { DottedRecord, DottedValue } from './record-types.ts';
+import { isOfRequest } from './request-runs.ts';
 
 export interface SeenContext {
   readonly vector: VersionVector;
@@ -41,8 +42,10 @@ export function seenByWriter(
 ): SeenContext {
   if (operation.type !== 'put' && operation.type !== 'delete')
     return { vector: record.context, additions: NO_ADDITIONS, requests: NO_REQUESTS };
-  if (operation.supersedes === 'held') return seenIn(record);
-  const left = record.values.filter((value) => base?.values.includes(value));
+  if (operation.supersedes === 'held' && (operation.requestId === undefined || record !== base)) return seenIn(record);
+  const { requestId } = operation;
+  const isOwn = (value: DottedValue): boolean => requestId !== undefined && isOfRequest(record, requestId, value);
+  const left = record.values.filter((value) => base?.values.includes(value) && !isOwn(value));
   if (left.length === 0) return seenIn(record);
   const unseen = left.reduce((all, value) => all.join(writesBehind(value)), VersionVector.EMPTY);
   const before = seenByClient(operation)?.vector ?? VersionVector.EMPTY;

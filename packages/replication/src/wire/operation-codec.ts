@@ -2,6 +2,8 @@
  * Encodes and decodes operations and their outcomes. See docs/internals/protocol.md "Messages", "Operations". New
  * variants and enumerated values must be appended.
  */
+import { Buffer } from 'node:buffer';
+import { REQUEST_ID_BYTES } from '../records/request-runs.ts';
 import { commandList, seenKeyList } from './compact-lists.ts';
 import {
   byte,
@@ -20,6 +22,7 @@ import {
 } from './fields.ts';
 import type {
   AddOperation,
+  DeleteOperation,
   Failure,
   FailureReason,
   Joint,
@@ -100,8 +103,8 @@ const once: Pick<Variants<SingleOperation, 'type'>['add'], keyof Omit<AddOperati
   repeated: optional(flag),
 };
 
-type PlainPut = Omit<PutOperation, 'joint'>;
-type SentSingle = Exclude<SingleOperation, PutOperation> | PlainPut;
+type Plain = Omit<PutOperation, 'joint' | 'requestId'> | Omit<DeleteOperation, 'requestId'>;
+type SentSingle = Exclude<SingleOperation, PutOperation | DeleteOperation> | Plain;
 
 const SINGLE: Variants<SentSingle, 'type'> = {
   put: { value: bytes, supersedes, deadline, condition: optional(word(['absent', 'present'])), answer },
@@ -113,7 +116,8 @@ const SINGLE: Variants<SentSingle, 'type'> = {
   'add-float': { delta: text, ...once },
 };
 
-const operations = list(variants<SentSingle, 'type'>('type', SINGLE));
+const single = variants<SentSingle, 'type'>('type', SINGLE);
+const operations = list(single);
 
 /**
  * The wire form of a put that is part of a write to several slots (`joint`). It is a separate variant, so that the
@@ -124,7 +128,16 @@ interface JointPut extends Joint {
   readonly value: Uint8Array;
 }
 
-const sentOperation = variants<Exclude<WriteOperation, PutOperation> | PlainPut | JointPut, 'type'>('type', {
+/** The wire form of a put or delete with a client's request id. */
+interface WithId {
+  readonly type: 'with-id';
+  readonly id: Uint8Array;
+  readonly operation: SentSingle;
+}
+
+type Sent = Exclude<WriteOperation, SingleOperation> | SentSingle | JointPut | WithId;
+
+const sentOperation = variants<Sent, 'type'>('type', {
   ...SINGLE,
   sequence: {
     operations: {
@@ -143,21 +156,34 @@ const sentOperation = variants<Exclude<WriteOperation, PutOperation> | PlainPut 
     watched: seenKeyList,
   },
   'joint-put': { value: bytes, time: number, firstTime: number },
+  'with-id': { id: bytes, operation: single },
 });
 
 export const operation: Field<WriteOperation> = {
   bytesMin: sentOperation.bytesMin,
   write(writer, value) {
+    if ('requestId' in value)
+      return sentOperation.write(writer, {
+        type: 'with-id',
+        id: Buffer.from(value.requestId, 'latin1'),
+        operation: value,
+      });
     const isJoint = value.type === 'put' && value.joint !== undefined;
     sentOperation.write(writer, isJoint ? { type: 'joint-put', value: value.value, ...value.joint } : value);
   },
   read(reader) {
     const sent = sentOperation.read(reader);
+    if (sent.type === 'with-id') return withId(sent) ?? reader.fail('an invalid request id');
     if (sent.type !== 'joint-put') return sent;
     const { value, time, firstTime } = sent;
     return { type: 'put', value, supersedes: 'held', answer: 'presence', joint: { time, firstTime } };
   },
 };
+
+function withId({ id, operation }: WithId): WriteOperation | undefined {
+  const isValid = id.length === REQUEST_ID_BYTES.all && (operation.type === 'put' || operation.type === 'delete');
+  return isValid ? { ...operation, requestId: Buffer.from(id).toString('latin1') } : undefined;
+}
 
 const failure = { reason: word(REASONS), detail: text };
 

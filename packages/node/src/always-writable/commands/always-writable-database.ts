@@ -32,6 +32,7 @@ import { entryOf } from './key-requests.ts';
 import { LOAD_ROUTES } from './keys/load.ts';
 import { countConflicts, keysInSlot, loadingMarkers, SCAN_ROUTES } from './keys/scan.ts';
 import { VERSION_ROUTES } from './keys/versions.ts';
+import { runNamed } from './named-requests.ts';
 import { sendPipeline } from './pipelined-requests.ts';
 import { evaluating } from './scripts.ts';
 import { withLargeRestores } from './steps/large-restores.ts';
@@ -112,6 +113,7 @@ export class AlwaysWritableDatabase implements Database {
   }
 
   run(call: Call, spec: CommandSpec): void {
+    if (call.request !== undefined) return runNamed(call, spec, HANDLERS.get(spec) ?? addHandler(spec));
     const wait = spec.mayBlock?.(call.args) ? spec.waitOf?.(call.args, call.services) : undefined;
     if (wait === undefined) (HANDLERS.get(spec) ?? addHandler(spec))(call, spec);
     else new BlockedCommand(call, wait).start();

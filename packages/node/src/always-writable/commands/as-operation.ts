@@ -21,12 +21,9 @@ export function asOperation({ read, lookups }: CommandSpec, command: KeyOperatio
 }
 
 /** The operation that the call asks for. Throws Refused. */
-export function operationOf(
-  { args, services, requestToken }: Call,
-  command: KeyOperation,
-): SingleOperation | undefined {
+export function operationOf({ args, services, request }: Call, command: KeyOperation): SingleOperation | undefined {
   const operation = checkedOperation(command, args, services, services.config.maxValueBytes);
-  return requestToken === undefined ? operation : ({ ...operation, requestToken } as SingleOperation);
+  return request === undefined ? operation : ({ ...operation, requestToken: request.token } as SingleOperation);
 }
 
 function send(call: Call, command: KeyOperation, operation: SingleOperation, lookups: CommandSpec['lookups']): void {

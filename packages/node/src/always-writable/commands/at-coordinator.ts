@@ -22,6 +22,7 @@ import { encoded } from '../../database/encoded-replies.ts';
 import { withKeyPinned } from '../../database/eviction/cache-use.ts';
 import { afterEarlierMessages, isPublishCommand } from '../../database/messages/publish.ts';
 import { replyFrom, replyOfError } from '../../database/reply-errors.ts';
+import { onceCommand } from '../../database/request-ids.ts';
 import { isScript, ship } from '../../database/scripts/shipping.ts';
 import { ErrorReply, isOverLimit } from '../../resources/error-reply.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
@@ -206,7 +207,8 @@ function send(call: Call, request: CommandsThere, done: OnReplies): void {
   const key = keys[0] as Buffer;
   const consistency = consistencyOf(call, key);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
-  const commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
+  let commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
+  if (call.request !== undefined && !isRead) commands = [onceCommand(call.request, key), ...commands];
   const operation: CommandsOperation = { type: 'commands', commands, protocol, isReadOnly: isRead, watched };
   const [bytes, assuredBytes] = [valueBytesOf(operation), memoryPlan(call.services.config).assuredWrittenBytes];
   // Refuse the request here, because the coordinator would refuse it only after allocating the memory. A single command

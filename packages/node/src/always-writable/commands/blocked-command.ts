@@ -177,7 +177,9 @@ export class BlockedCommand implements Waiter, Blocked {
   }
 
   #found(reply: RespValue): void {
-    const undo = this.#call.session.isClientGone && errorOf(reply) === undefined && this.#wait.undo;
+    // The element of a request with an id is not put back, because the client's retry gets it.
+    const isLost = this.#call.session.isClientGone && this.#call.request === undefined;
+    const undo = isLost && errorOf(reply) === undefined && this.#wait.undo;
     if (!undo) return this.#end(reply);
     const args = undo(bytesOfReply(reply));
     const { services, session } = this.#call;

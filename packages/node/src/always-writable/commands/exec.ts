@@ -4,11 +4,14 @@ import { onlySlotOf, slotIn } from '../../cluster/databases/database-layout.ts';
 import { keyProblem } from '../../database/argument-checks.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type { Call, Queued, QueuedTransaction } from '../../database/database.ts';
+import { isPublish } from '../../database/messages/publish.ts';
 import { argumentsOfAll, repliesOf, withMessages } from '../../database/queued-commands.ts';
+import { cannotHaveId } from '../../database/request-ids.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
 import { execAcrossSlots } from './across-slots/transactions.ts';
 import { runThere } from './at-coordinator.ts';
 import { CROSS_SLOT_ERROR } from './failures.ts';
+import { asDecision } from './named-requests.ts';
 import { isAnyGone, seenKeys, watchedProblem } from './watch.ts';
 
 /** EXEC in an always-writable database: the commands run at the coordinator of their one slot, and are written as one. */
@@ -17,9 +20,12 @@ const SCRIPTS_WITHOUT_SLOT = failure(
   'EXECABORT kvd: scripts that declare no keys have no common slot, so they cannot run as one; pass their keys in KEYS, or send them without MULTI',
 );
 
+const PUBLISH_WITHOUT_SLOT = cannotHaveId('a transaction with an id can publish only if its keys are in one slot');
+
 type Done = (replies: Map<Queued, RespValue> | undefined) => void;
 
-export function execInSlot(call: Call, { queued, watched, publishesHere }: QueuedTransaction, done: Done): void {
+export function execInSlot(client: Call, { queued, watched, publishesHere }: QueuedTransaction, done: Done): void {
+  const call = client.request === undefined ? client : asDecision(client, queued.flatMap(({ keys }) => keys)[0]);
   const { services } = call;
   // A script that declares no keys may use those of the transaction's slot.
   const there = queued.filter((each) => each.keys.length > 0 || isScript(each.args));
@@ -33,8 +39,11 @@ export function execInSlot(call: Call, { queued, watched, publishesHere }: Queue
   const slot = slotIn(services, keys[0] as Buffer);
   const refusal = watchedProblem(call, watched, slot);
   if (refusal !== undefined) return call.reply(refusal);
-  if (keys.some((key) => slotIn(services, key) !== slot))
+  if (keys.some((key) => slotIn(services, key) !== slot)) {
+    if (call.request !== undefined && queued.some(({ spec }) => isPublish(spec)))
+      return call.reply(PUBLISH_WITHOUT_SLOT);
     return watched.length === 0 ? execAcrossSlots(call, there, done) : call.reply(CROSS_SLOT_ERROR);
+  }
   const seen = compactSeenKeys(seenKeys(call, watched, slot));
   const isRead = there.every(({ spec }) => isReadOnly(spec));
   const sent = isRead || publishesHere ? there : withMessages(call, queued, there);

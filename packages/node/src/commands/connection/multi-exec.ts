@@ -14,6 +14,8 @@ import {
   kindOf,
   type Queued,
 } from '../../database/database.ts';
+import { isPublish } from '../../database/messages/publish.ts';
+import { cannotHaveId, namedRequest, whyNoIdsYet } from '../../database/request-ids.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { run } from '../../database/run-command.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
@@ -33,9 +35,10 @@ const AFTER_NEW_RIGHTS = failure(
   'ERR kvd: a transaction cannot use keys after a login or a change of its own user; send that before MULTI or after EXEC',
 );
 
-function multi({ session, overrides, reply }: Call): void {
+function multi({ session, overrides, request, reply }: Call): void {
   if (session.queued !== undefined) return reply(failure('ERR MULTI calls can not be nested'));
-  session.queued = { commands: new PackedList(COMMAND), bytes: 0, isBroken: false, changesRights: false, overrides };
+  const [commands, requestToken] = [new PackedList(COMMAND), request?.token];
+  session.queued = { commands, bytes: 0, isBroken: false, changesRights: false, overrides, requestToken };
   reply(OK);
 }
 
@@ -99,7 +102,7 @@ export function execSpec(
   transaction: QueuedCommands,
   watched: readonly WatchedKey[],
 ): CommandSpec {
-  const { commands, isBroken, overrides } = transaction;
+  const { commands, isBroken, overrides, requestToken } = transaction;
   // Reading all commands of a very long transaction takes seconds, so call `keepAlive` regularly.
   const commandAt = (index: number): Command => {
     if (index % 256 === 0) scheduler.keepAlive();
@@ -125,9 +128,24 @@ export function execSpec(
     rank: rankOfExec(queued),
     queuedNames: queued.map(({ spec }) => spec.fullName ?? spec.name),
     alone: isLong || queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
-    handler: (call) =>
-      isBroken ? call.reply(BROKEN) : exec(derivedCall(call, { overrides }), queued, watched, publishesHere),
+    handler: (call) => {
+      const refusal = isBroken ? BROKEN : requestToken && whyNoId(call, queued, watched);
+      if (refusal !== undefined) return call.reply(refusal);
+      const request = requestToken && namedRequest(requestToken, commands);
+      exec(derivedCall(call, { overrides, request }), queued, watched, publishesHere);
+    },
   };
+}
+
+/** Returns the error for a transaction with a request id, if a retry could repeat a part of it or hide its outcome. */
+function whyNoId(call: Call, queued: readonly Queued[], watched: readonly WatchedKey[]): RespValue | undefined {
+  if (watched.length > 0) return cannotHaveId('a retry cannot repeat the WATCH of a transaction');
+  const hasWrite = queued.some(({ spec }) => spec.handler === undefined && !isReadOnly(spec));
+  const apart = queued.find(
+    ({ spec }) => spec.handler !== undefined && !isReadOnly(spec) && !(hasWrite && isPublish(spec)),
+  );
+  if (apart === undefined) return whyNoIdsYet(call);
+  return cannotHaveId(`${apart.spec.name.toUpperCase()} does not run within the atomic write of a transaction`);
 }
 
 function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKey[], publishesHere: boolean): void {

@@ -1,14 +1,14 @@
 /** KVD.WITH and KVD.LOCAL: prefixes that run another command with other settings. */
 import { notAvailable, type RespValue, unlessRefused, wrongArity } from '@kvd/redis';
-import { keysOf } from '../../database/command-traits.ts';
+import { isReadOnly, keysOf } from '../../database/command-traits.ts';
 import { type Call, type CommandSpec, type CommandTable, derivedCall, type Resolved } from '../../database/database.ts';
+import { cannotHaveId, namedRequest } from '../../database/request-ids.ts';
 import { run } from '../../database/run-command.ts';
 import { readOptions } from '../common/consistency-options.ts';
 import { family } from '../spec-builders.ts';
 import { ONE_COUNT } from './kvd-session.ts';
 
 const ONLY_KEYS = 'it runs commands on keys, and no other KVD.WITH';
-const ONLY_COUNTERS = 'only INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT take effect once under an id; leave REQUEST out';
 const ONLY_STRING_READS = 'it runs commands that only read strings: GET, MGET, EXISTS, KVD.GET and similar commands';
 
 function runWith(call: Call): void {
@@ -20,10 +20,16 @@ function runWith(call: Call): void {
   if (resolved.spec?.outermost || resolved.spec?.group === 'connection') {
     return call.reply(notAllowedBehind('KVD.WITH', resolved, ONLY_KEYS));
   }
-  if (prefix.requestToken !== undefined && resolved.spec?.repeatable !== true && resolved.spec !== undefined) {
-    return call.reply(notAllowedBehind('KVD.WITH REQUEST', resolved, ONLY_COUNTERS));
-  }
-  run(resolved, derivedCall(call, { args, overrides: prefix.overrides, requestToken: prefix.requestToken }));
+  const { overrides, requestToken } = prefix;
+  const { spec } = resolved;
+  // A read needs no id, because it can run any number of times.
+  if (requestToken === undefined || spec === undefined || isReadOnly(spec))
+    return run(resolved, derivedCall(call, { args, overrides }));
+  if (spec.handler !== undefined && spec.name !== 'multi')
+    return call.reply(
+      cannotHaveId(`${resolved.name.toUpperCase().replace('|', ' ')} is not one write of one database`),
+    );
+  run(resolved, derivedCall(call, { args, overrides, request: namedRequest(requestToken, [args]) }));
 }
 
 /** The command that KVD.WITH runs; empty if there is none, or an option is invalid. */

@@ -8,7 +8,6 @@ import { withCopyToDatabase } from './copy.ts';
 
 /** The commands of @kvd/redis that need more traits in a cluster. */
 const TRAITS: readonly (readonly [names: string, add: (spec: CommandSpec) => CommandSpec])[] = [
-  ['incr decr incrby decrby incrbyfloat', (spec) => ({ ...spec, repeatable: true })],
   ['copy', withCopyToDatabase],
   ['xread xreadgroup', blockingRead],
 ];

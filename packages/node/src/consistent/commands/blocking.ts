@@ -6,12 +6,13 @@
  * Each retry runs the command on all its keys, because the key that wakes the client may not be the client's first
  * choice.
  */
-import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import { type Command, errorOf, failure, firstsOf, NO_ARRAY, NOTHING, type RespValue } from '@kvd/redis';
 import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts';
 import type { Attempt, Wait } from '../../database/command-traits.ts';
 import { type Call, derivedCall } from '../../database/database.ts';
 import { bytesOfReply, encoded, isNothing } from '../../database/encoded-replies.ts';
 import { attemptOf } from '../../database/executor/internal-commands.ts';
+import { onceCommand } from '../../database/request-ids.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { NextStep, TIMER_MS_MAX } from '../../runtime/next-step.ts';
 import type { Clock } from '../../runtime/runtime.ts';
@@ -20,7 +21,9 @@ import type { Outcome, Pending } from '../pending.ts';
 import type { Request, WaitRequest } from '../protocol.ts';
 import { databasesOf, NOT_WATCHED, runAtLeader, toLeader } from './requests.ts';
 
-export function block(call: Call, wait: Wait): void {
+export function block(client: Call, wait: Wait): void {
+  const request = client.request && { ...client.request, waitsOn: wait.keys[0] as Buffer };
+  const call = request === undefined ? client : derivedCall(client, { request });
   const untilMs = timeOf(call.services.runtime.clock) + (wait.timeoutMs || Infinity);
   const { args, beside } = wait.first[0] as Attempt;
   const commands = beside === undefined ? [args] : [args, beside.args];
@@ -82,7 +85,8 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     const [commands, { isReadOnly }] = [[onAll], wait];
     runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly, call: derivedCall(call, { reply: tried }) });
   };
-  const attempts = attemptsOf(wait, shards.size === 1 ? onAll : undefined);
+  const once = call.request === undefined ? [] : onceCommand(call.request, NOTHING);
+  const attempts = attemptsOf(wait, shards.size === 1 ? [...once, ...onAll] : undefined);
   const request: Request = { kind: 'wait', protocol, queue: wait.queue, attempts };
   const begin = (): void => {
     const own = waits;
@@ -103,7 +107,8 @@ function nextAttempt(args: Command): Command {
 
 /**
  * Pairs each key of a blocking command with the command to try when that key wakes the client. If `onAll` is given, it
- * is the command for all keys, and only the first pair carries it. Otherwise each key gets its own command.
+ * is the command for all keys, after `run-request-once` if the request has an id, and only the first pair carries it.
+ * Otherwise each key gets its own command.
  */
 function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attempts'] {
   const keys = wait.keys.filter(firstsOf());
@@ -113,12 +118,13 @@ function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attemp
 
 /**
  * Sends the reply of a blocking command. If the client has disconnected or lost its permissions while it waited, puts
- * the popped element back where possible.
+ * the popped element back where possible. A client that has given a request id gets the element with its retry.
  */
 function deliver(call: Call, { undo }: Wait, reply: RespValue): void {
   const { services, session } = call;
   const denial = whyNotPermitted(services, session, call.args);
-  const isUnwanted = (denial !== undefined || session.isClientGone) && errorOf(reply) === undefined;
+  const isUnwanted =
+    (denial !== undefined || (session.isClientGone && call.request === undefined)) && errorOf(reply) === undefined;
   if (!isUnwanted || undo === undefined) return call.reply(denial ?? reply);
   const ended = (result: RespValue): void => {
     const error = errorOf(result);
@@ -126,5 +132,10 @@ function deliver(call: Call, { undo }: Wait, reply: RespValue): void {
     call.reply(denial ?? NO_ARRAY);
   };
   const commands = [undo(bytesOfReply(reply))];
-  runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly: false, call: derivedCall(call, { reply: ended }) });
+  runAtLeader({
+    commands,
+    watched: NOT_WATCHED,
+    isReadOnly: false,
+    call: derivedCall(call, { request: undefined, reply: ended }),
+  });
 }

@@ -2,7 +2,16 @@
  * Sends commands of a consistent database to the leaders of their shards. Adjacent commands of a pipeline share a
  * request.
  */
-import { type Command, errorOf, failure, notAvailable, Refused, type RespValue, type RestOfReply } from '@kvd/redis';
+import {
+  type Command,
+  errorOf,
+  failure,
+  NOTHING,
+  notAvailable,
+  Refused,
+  type RespValue,
+  type RestOfReply,
+} from '@kvd/redis';
 import type { Consistency } from '@kvd/replication';
 import { fields } from '@kvd/replication/internal';
 import type { Checkpoints } from '../../backup/checkpoints.ts';
@@ -15,6 +24,7 @@ import { IN_SHARD, keysNamed } from '../../database/executor/internal-commands.t
 import { afterEarlierMessages } from '../../database/messages/publish.ts';
 import { TRACE } from '../../database/node-stats.ts';
 import { CLIENT_HAS_GONE, STOPPING } from '../../database/reply-errors.ts';
+import { type NamedRequest, onceCommand, whyNoIdsYet } from '../../database/request-ids.ts';
 import { ownCall } from '../../database/run-command.ts';
 import { isScript, ship } from '../../database/scripts/shipping.ts';
 import { COMMAND, PackedList, some } from '../../resources/packed-list.ts';
@@ -39,10 +49,11 @@ export function notInConsistent(what: string): RespValue {
  * Returns the error for a call option that a consistent database does not support. Unsupported options of KVD.SESSION
  * are ignored instead, because they apply to all databases.
  */
-function optionProblem({ overrides, requestToken, local }: Call): RespValue | undefined {
+function optionProblem(call: Call): RespValue | undefined {
+  const { overrides, request, local } = call;
   if (local) return notInConsistent('KVD.LOCAL');
   const hasQuorum = overrides !== undefined && Object.keys(overrides).some((name) => name !== 'timeoutMs');
-  return hasQuorum || requestToken !== undefined ? notInConsistent('KVD.WITH, except for TIMEOUT,') : undefined;
+  return hasQuorum ? notInConsistent('KVD.WITH, except for TIMEOUT and REQUEST,') : request && whyNoIdsYet(call);
 }
 
 export function timeoutOf({ services, session, overrides }: Call): number {
@@ -117,8 +128,17 @@ export function problemOf({ call, commands }: ClientTransaction): RespValue | un
 
 export function runAtLeader(transaction: ClientTransaction): void {
   const problem = problemOf(transaction);
-  if (problem === undefined) runInOrder([transaction]);
-  else transaction.call.reply(problem);
+  if (problem !== undefined) transaction.call.reply(problem);
+  else runInOrder([transaction.call.request === undefined ? transaction : withRequestKey(transaction)]);
+}
+
+/** Returns the transaction with the command that makes it take effect once. */
+function withRequestKey(transaction: ClientTransaction): ClientTransaction {
+  if (transaction.isReadOnly) return transaction;
+  const once = onceCommand(transaction.call.request as NamedRequest, firstKeyOf(transaction) ?? NOTHING);
+  const commands = new PackedList(COMMAND, [once]);
+  for (const command of transaction.commands) commands.push(command);
+  return { ...transaction, commands };
 }
 
 function shardOf(transaction: ClientTransaction): number {
@@ -416,10 +436,14 @@ export function hostOf(services: DatabaseServices): Host {
  * Returns the shard of the transaction's first key, or shard 0 if it has no key. That shard's leader coordinates the
  * other shards, if the commands need them.
  */
-function shardOfTransaction({ call, commands, watched }: ClientTransaction, shards: number): number {
-  if (shards === 1) return 0;
+function shardOfTransaction(transaction: ClientTransaction, shards: number): number {
+  const key = shards === 1 ? undefined : firstKeyOf(transaction);
+  return key === undefined ? 0 : shardOfKey(key, shards);
+}
+
+function firstKeyOf({ call, commands, watched }: ClientTransaction): Buffer | undefined {
   let key = watched[0]?.key;
   for (let i = 0; i < commands.length && key === undefined; i++)
     key = keysNamed(call.services.commandTable, commands.at(i) as Command)[0];
-  return key === undefined ? 0 : shardOfKey(key, shards);
+  return key;
 }

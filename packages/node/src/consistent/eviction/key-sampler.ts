@@ -4,12 +4,15 @@
  */
 import type { Candidate, Sample } from '../../database/eviction/cache.ts';
 import { LapSample } from '../../database/eviction/lap-sample.ts';
+import { isRequestKey } from '../../key-formats/request-keys.ts';
 import { addressIn, splitAddress } from '../pages/addresses.ts';
 import { type Binary, bufferOf } from '../pages/binary.ts';
 import type { KeyTable } from '../pages/key-table.ts';
 
 /** If fewer than one in this many keys have a deadline, those are drawn from the expiry index. */
 const RARE = 4;
+/** Bounds the request keys that one sample passes in the expiry index. */
+const ENTRIES_PER_CANDIDATE_MAX = 32;
 const INDEX_START = [0, ''] as const;
 
 export class KeySampler {
@@ -48,11 +51,13 @@ export class KeySampler {
     const { generation, expiringCount } = keys.header;
     const end = addressIn(generation, 'x', Number.MAX_SAFE_INTEGER);
     const found: Candidate[] = [];
+    let seen = 0;
     for (const address of keys.changes.addresses(addressIn(generation, 'x', ...this.#nextDue), end)) {
       const [dueMs, name] = (this.#nextDue = splitAddress(address));
-      this.isWithinLap = found.length === count;
+      this.isWithinLap = found.length === count || seen++ === ENTRIES_PER_CANDIDATE_MAX * count;
       if (this.isWithinLap) return found;
       const candidate = { key: bufferOf(name), deadlineMs: dueMs };
+      if (isRequestKey(candidate.key)) continue;
       found.push(candidate);
       if (this.#lap.wants(expiringCount) && deadlineOf(keys, candidate.key) !== undefined) this.#lap.add(candidate);
     }

@@ -3,7 +3,7 @@
  * needs nothing of its own. Sent in order to a store with the earlier state, they give the later one.
  */
 import type { RequestBudget } from '../../resources/request-budget.ts';
-import { keyOfAddress } from '../pages/addresses.ts';
+import { keyOfAddress, isOfRequest } from '../pages/addresses.ts';
 import type { Binary } from '../pages/binary.ts';
 
 /** On disk, by their index. */
@@ -43,9 +43,9 @@ export class ChangeList {
     return this.changes.length - this.#first;
   }
 
-  /** Adds `name key …rest`. Throws TooMuch. */
+  /** Adds `name key …rest`, unless the key is a request key. Throws TooMuch. */
   add(name: string, address: Binary, ...rest: readonly Binary[]): void {
-    this.addWords([name, keyOfAddress(address), ...rest]);
+    if (!isOfRequest(address)) this.addWords([name, keyOfAddress(address), ...rest]);
   }
 
   /** Like `add`, for a command that takes any number of elements. Neighbouring calls make one change. */

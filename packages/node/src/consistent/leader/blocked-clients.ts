@@ -4,6 +4,8 @@
  */
 import type { Command } from '@kvd/redis';
 import { encoded, isNothing } from '../../database/encoded-replies.ts';
+import { ONCE_SPEC } from '../../database/executor/internal-commands.ts';
+import { ONCE } from '../../database/executor/request-record.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import type { Result, WaitRequest } from '../protocol.ts';
 import { ELSEWHERE } from '../store/scope.ts';
@@ -78,7 +80,9 @@ export class BlockedClients {
       if (runner.wouldServe(command, protocol)) this.#sendBack(task, key);
       return false;
     }
-    const result = runner.run(task, { commands: [command], watched: [] }, protocol) as Result;
+    const { arity } = ONCE_SPEC;
+    const commands = command[0]?.equals(ONCE) ? [command.slice(0, arity), command.slice(arity)] : [command];
+    const result = runner.run(task, { commands, watched: [] }, protocol) as Result;
     if (isNothing(encoded(result.replies.at(0) as Buffer))) return false;
     hold(task, [result]);
     return true;

@@ -3,15 +3,19 @@
  *
  *   h                                                 the header
  *   d | generation | k | hash of the key | key        a key; the hash is the cursor of SCAN
+ *   d | generation | k | 2^32 | key                   a request key, which lies beyond every scan
  *   d | generation | p | object id | tree | number    a page
  *   d | generation | x | time | key                   the key, or one of its fields, expires then
  */
 import { Buffer } from 'node:buffer';
 import { LOADING_PREFIX } from '../../key-formats/loading-markers.ts';
+import { isRequestKey, REQUEST_KEY_BYTES_MIN } from '../../key-formats/request-keys.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type Binary, binaryOfNumber, NUMBER_BYTES, numberAt } from './binary.ts';
 
 export const HEADER_ADDRESS = 'h';
+/** All hashes of users' keys are below this one. */
+export const REQUEST_HASH: number = 2 ** 32;
 export const FAMILY_AT: number = 1 + NUMBER_BYTES;
 const NUMBER_AT = FAMILY_AT + 1;
 const REST_AT = NUMBER_AT + NUMBER_BYTES;
@@ -69,6 +73,8 @@ export function keyAddress(generation: number, key: Uint8Array): Binary {
   for (let i = 0; isSame && i < key.length; i++) isSame = recent.address.charCodeAt(REST_AT + i) === key[i];
   if (isSame) return recent.address;
   SCRATCH.set(key, REST_AT);
+  if (key.length >= REQUEST_KEY_BYTES_MIN && isRequestKey(key))
+    return fromScratch(generation, 'k', REQUEST_HASH, key.length);
   let address = fromScratch(generation, 'k', hash >>> 0, key.length);
   // The first page of a scan has all loading markers.
   if (address.startsWith(LOADING_PREFIX, REST_AT)) address = fromScratch(generation, 'k', 0, key.length);
@@ -108,6 +114,11 @@ export function splitPageAddress(address: Binary): Record<'object' | 'tree' | 'n
 /** Undefined unless the address is of this generation. */
 export function familyIn(generation: number, address: Binary): string | undefined {
   return numberAt(address, 1) === generation ? address[FAMILY_AT] : undefined;
+}
+
+/** Whether an address in the family `k` is that of a request key. */
+export function isOfRequest(address: Binary): boolean {
+  return numberAt(address, NUMBER_AT) === REQUEST_HASH;
 }
 
 /** The key of an address in the families `k` and `x`. */

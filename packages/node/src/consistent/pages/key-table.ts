@@ -4,6 +4,7 @@
  */
 import { isCollectionType, type Rest, type ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
+import { REQUEST_KEY_BYTES_MIN } from '../../key-formats/request-keys.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import type { Cause, ChangeList } from '../history/change-list.ts';
 import {
@@ -15,6 +16,8 @@ import {
   keyOfAddress,
   pageAddress,
   splitAddress,
+  isOfRequest,
+  REQUEST_HASH,
 } from './addresses.ts';
 import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
 import type { Changes } from './page-changes.ts';
@@ -184,7 +187,7 @@ export class KeyTable {
   *list(
     family: 'k' | 'x',
     from: number,
-    until = Number.MAX_SAFE_INTEGER,
+    until: number = family === 'k' ? REQUEST_HASH : Number.MAX_SAFE_INTEGER,
   ): Generator<readonly [number: number, key: Binary]> {
     const [first, end] = [addressIn(this.generation, family, from), addressIn(this.generation, family, until)];
     for (const address of this.changes.addresses(first, end)) yield splitAddress(address);
@@ -314,6 +317,9 @@ export class KeyTable {
     const { address } = before;
     let record = this.changes.get<KeyRecord>(address);
     if (isEmptied(record)) this.replace(address, (record = undefined));
+    const dueMs = record === undefined ? Infinity : this.dueMs(address, record);
+    if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
+    if (address.length > REQUEST_KEY_BYTES_MIN && isOfRequest(address)) return;
     if (record !== undefined || before.existed) this.changed?.add(address);
     const expiring = Number(record?.deadlineMs !== undefined) - Number(before.hadDeadline);
     if (expiring !== 0) this.#editHeader().expiringCount += expiring;
@@ -322,8 +328,6 @@ export class KeyTable {
     if (this.#countedUntil > 0) this.#resize(address, before.bytes);
     if (this.changes.log !== undefined && record?.deadlineMs !== undefined)
       logDeadline(this.changes.log, address, record);
-    const dueMs = record === undefined ? Infinity : this.dueMs(address, record);
-    if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
   }
 
   #reindex(key: Binary, beforeMs: number, dueMs: number): void {

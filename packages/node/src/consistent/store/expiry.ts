@@ -2,7 +2,7 @@
 import { Refused, TooMuch } from '@kvd/redis';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { splitAddress } from '../pages/addresses.ts';
+import { splitAddress, isOfRequest } from '../pages/addresses.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { isEmptied } from '../pages/key-table.ts';
 import { PagedHash } from './hash.ts';
@@ -86,7 +86,9 @@ export function countExpired(scope: Scope): readonly [count: number, validUntilM
   let [count, validUntilMs] = [0, nowMs + COUNT_AHEAD_MS];
   for (const [dueMs, key] of keys.list('x', sweptUntilMs, validUntilMs)) {
     if (dueMs > nowMs) return [count, Math.min(dueMs, validUntilMs)];
-    if (isAllExpired(scope, keys.addressOf(bufferOf(key)))) count++;
+    const address = keys.addressOf(bufferOf(key));
+    if (isOfRequest(address)) continue;
+    if (isAllExpired(scope, address)) count++;
     // The index has only the first deadline of this hash.
     else validUntilMs = nowMs + 1;
   }
@@ -125,6 +127,7 @@ function removeExpired(scope: Scope, address: Binary, most: number): number {
   const count = isKeyExpired ? 1 : new PagedHash(scope, address, 'hash').removeExpired(most);
   if (isKeyExpired) keys.delete(address, 'expired');
   else if (isEmptied(keys.get(address))) keys.replace(address, undefined);
+  if (isOfRequest(address)) return count;
   if (isKeyExpired) keys.expiredKeys++;
   keys.expiries?.push(...eventsOf(bufferOf(splitAddress(address)[1]), isKeyExpired, keys.get(address) === undefined));
   return count;

@@ -14,6 +14,7 @@ import {
   type RespValue,
   type Rest,
   type Store,
+  TooMuch,
 } from '@kvd/redis';
 import type { List } from '../../resources/packed-list.ts';
 import { type RequestBudget, TAKES_LONG, WORK_BYTES_PER_STEP } from '../../resources/request-budget.ts';
@@ -26,7 +27,8 @@ import { observerOf } from '../messages/command-events.ts';
 import { deferPublish, isPublish } from '../messages/publish.ts';
 import { runScript, type Surroundings } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped, type ScriptCall } from '../scripts/shipping.ts';
-import { specOf, type Wrapper, wrapperOf } from './internal-commands.ts';
+import { ONCE_SPEC, specOf, type Wrapper, wrapperOf } from './internal-commands.ts';
+import { ONCE, RequestRecord } from './request-record.ts';
 
 /** A store that counts its memory and work, and can leave the rest of a long command for later steps. */
 export interface TransactionStore extends Store {
@@ -44,6 +46,8 @@ export interface Runnable extends Pick<DataCommand, 'run' | 'operation' | 'read'
   readonly clientReply?: (reply: RespValue) => RespValue;
 }
 
+/** Stands for the reply of a command that has none. */
+const NO_REPLY = failure('');
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
 
 export abstract class Executor<On extends TransactionStore> implements Surroundings {
@@ -52,6 +56,8 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   readonly nowMs: number;
   protected readonly store: On;
   protected readonly cacheUse: CacheUse | undefined;
+  /** Set if the transaction has a request id. */
+  protected request: RequestRecord | undefined;
   /** The Lua interpreter steps that have not been charged to the request's budget yet. */
   #uncountedSteps = 0;
   /** Publishes the keyspace events of the running command, given its final reply. */
@@ -99,8 +105,12 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
       const command = commands.at(i) as Command;
       if (commands.length > 1 && this.store.isLong(Math.max((items += extraItemsOf(command)), this.writtenRecords)))
         throw TAKES_LONG;
-      this.addReply(command, this.#replyTo(command));
+      const reply = this.request?.hasRun ? this.request.nextReply() : this.#replyTo(command);
+      if (reply === NO_REPLY) continue;
+      this.request?.add(reply);
+      this.addReply(command, reply);
     }
+    if (this.request !== undefined) this.#withRequest('save');
   }
 
   protected *runInSteps(commands: List<Command>): Generator<undefined, void> {
@@ -111,11 +121,22 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
         yield;
       }
       const { writtenRecords } = this;
-      let reply = this.#replyTo(command);
+      let reply = this.request?.hasRun ? this.request.nextReply() : this.#replyTo(command);
+      if (reply === NO_REPLY) continue;
       if (this.store.rest !== undefined) this.#endEvents((reply = yield* this.finish(command, reply)));
+      this.request?.add(reply);
       this.addReply(command, reply);
       items += Math.max(1 + extraItemsOf(command), this.writtenRecords - writtenRecords);
     }
+    if (this.request !== undefined) this.#withRequest('save');
+  }
+
+  /** Reads or writes the request key, as a command of its own. Any error ends the transaction without effect. */
+  #withRequest(action: 'load' | 'save'): RespValue {
+    const run = (store: Store): RespValue => (this.request as RequestRecord)[action](store) ?? null;
+    const error = errorOf(this.execute({ run }, [ONCE], ONCE_SPEC, false));
+    if (error !== undefined) throw new TooMuch(error);
+    return NO_REPLY;
   }
 
   #replyTo(command: Command): RespValue {
@@ -124,6 +145,10 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
     const args = wrapper?.args ?? command;
     const spec = specOf(this.services.commandTable, args);
     if (spec === undefined) return this.services.commandTable.resolve(args).refusal as RespValue;
+    if (spec === ONCE_SPEC) {
+      this.request = new RequestRecord(args, this.protocol);
+      return this.#withRequest('load');
+    }
     if (isPublish(spec)) return deferPublish(args, this);
     if (spec.name === 'time') return timeReply(this.nowMs);
     // As in Redis, a client that is already blocked is served even if the database has become full.

@@ -27,6 +27,8 @@
  *       In a consistent database, appends to the replies the version that a `WATCH` right after the transaction gets.
  *   `in-shard COMMAND …`
  *       Limits a read such as SCAN to the keys of the shard that gets it.
+ *   `run-request-once KEY CHECKSUM MODE`
+ *       Makes the commands after it take effect once (request-record.ts). It has no reply.
  *   `reply-error TEXT`
  *       Replies with the error, in place of a script that cannot run.
  */
@@ -50,6 +52,7 @@ import { keysOf } from '../command-traits.ts';
 import type { CommandSpec, CommandTable } from '../database.ts';
 import { isPublish } from '../messages/publish.ts';
 import { declaredKeys, REPLY_ERROR, RUN_SCRIPT, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
+import { ONCE } from './request-record.ts';
 
 export const LAST_IDS: Buffer = Buffer.from('last-ids');
 
@@ -110,7 +113,11 @@ export function addInternalCommands(specs: readonly CommandSpec[]): void {
     SPECS_BY_LENGTH.set(spec.name.length, [...(SPECS_BY_LENGTH.get(spec.name.length) ?? []), spec]);
 }
 
+/** It has no `run`, because the executor handles it. */
+export const ONCE_SPEC: CommandSpec = { ...INTERNAL, name: String(ONCE), arity: 4, flags: ['write'], lastKey: 1 };
+
 addInternalCommands([
+  ONCE_SPEC,
   { ...WHOLE_KEY, name: String(MOVE_TO), arity: 5, flags: ['write', 'denyoom'], run: copyTo },
   { ...WHOLE_KEY, name: String(KEY_CHECKSUM), arity: 2, flags: [], run: storedChecksum },
   { ...WHOLE_KEY, name: MOVE_FROM, arity: 3, run: deleteMoved },

@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 
-const canTrim = 'glibcVersionRuntime' in process.report.getReport().header;
+const hasFfi = process.getBuiltinModule('node:ffi') !== undefined;
+const canTrim = hasFfi && 'glibcVersionRuntime' in process.report.getReport().header;
 const PROGRAM = `
   import { trimAllocator } from '${new URL('../../../src/runtime/real/node-allocator.ts', import.meta.url)}';
   const fragment = () => Array.from({ length: 5000 }, () => Buffer.alloc(20_000, 1)).filter((_, i) => i % 100 === 99);

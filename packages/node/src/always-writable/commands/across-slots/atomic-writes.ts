@@ -36,6 +36,12 @@ export function writeAtomically(
   const { services, session, args } = call;
   const consistency = consistencyOf(call, keys[0]);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
+  const answer = (reply: RespValue): void =>
+    call.reply(errorOf(reply) !== undefined ? reply : deletesKeys ? numberAt(bytesOfReply(reply)).value : keys.length);
+  if (call.request !== undefined)
+    return runInRound(call, round, { commands: [args], keys, isReadOnly: false }, ([reply = null] = []) =>
+      answer(reply),
+    );
   if (keys.length === 1)
     return writeOne(
       call,
@@ -59,9 +65,7 @@ export function writeAtomically(
       const [reply, written] = (replies as RespValue[]).slice(before.length) as [RespValue, RespValue?];
       for (const [i, record] of written === undefined ? [] : recordsIn(written).entries())
         if (record) causal?.saw(clusterOf(services), madeIn.generation, keys[i] as Buffer, decodeRecordContext(record));
-      call.reply(
-        errorOf(reply) !== undefined ? reply : deletesKeys ? numberAt(bytesOfReply(reply)).value : keys.length,
-      );
+      answer(reply);
     });
   });
 }

@@ -12,7 +12,7 @@ import { type Round, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';
 
 /** A group with more keys runs as several commands, one after the other. */
-const GROUP_KEYS_MAX = 1000;
+export const GROUP_KEYS_MAX = 1000;
 /** A command with more keys starts in a turn of its own. */
 const KEYS_PER_TURN = 16;
 /** What a key weighs beside its bytes. It bounds the keys in flight, whose groups would time out behind each other. */

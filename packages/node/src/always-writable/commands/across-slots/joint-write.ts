@@ -12,6 +12,7 @@ import { errorOf, type RespValue } from '@kvd/redis';
 import type { HybridTime, Joint } from '@kvd/replication';
 import { type Call, derivedCall, type DatabaseServices } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
+import { followUpOf } from '../../../database/request-ids.ts';
 import { JOINT_WRITE } from '../../replica/commands/record-commands.ts';
 import { type CommandsThere, type OnReplies, runThere } from '../at-coordinator.ts';
 import { clusterOf } from '../cluster-access.ts';
@@ -48,7 +49,8 @@ export function writeJointly(call: Call, write: (call: Call, round: Round | unde
   const reply = (value: RespValue): void => {
     if (first.rival === 0 || errorOf(value) !== undefined) return call.reply(value);
     const second = new Round({ time: ownTimeAfter(services, first.rival), firstTime });
-    write(derivedCall(call, { reply: (again) => call.reply(withoutResend(again)) }), second);
+    const request = call.request && followUpOf(call.request);
+    write(derivedCall(call, { request, reply: (again) => call.reply(withoutResend(again)) }), second);
   };
   write(derivedCall(call, { reply }), first);
 }

@@ -4,6 +4,7 @@
  * The context that a write answers with stands for what its writer has seen: its own write, and all before it but the values that were
  * left beside it. A writer that always gives its last context has one value, whoever else writes.
  */
+import { Buffer } from 'node:buffer';
 import {
   failure,
   fieldMap,
@@ -25,17 +26,18 @@ import {
   encodeSeen,
   formatDot,
   memberNumberOf,
+  type WriteOperation,
   type Supersedes,
   seenIn,
   siblings,
   VersionVector,
-  type WriteOperation,
   wallMsOf,
 } from '@kvd/replication';
-import { isString } from '@kvd/replication/internal';
+import { isString, REQUEST_ID_BYTES } from '@kvd/replication/internal';
 import { keyProblem } from '../../../database/argument-checks.ts';
 import { type Call, derivedCall, type Handler, type DatabaseServices } from '../../../database/database.ts';
 import { noteLookup } from '../../../database/eviction/cache-use.ts';
+import type { NamedRequest } from '../../../database/request-ids.ts';
 import { DELETE_HELD } from '../../replica/transactions/touched-record.ts';
 import { NO_COPY } from '../failures.ts';
 import { operate, readRecord, sizeProblem, withConsistency } from '../key-requests.ts';
@@ -101,17 +103,16 @@ function describe(services: DatabaseServices, value: DottedValue): RespValue {
 
 interface WriteOptions {
   readonly context: Uint8Array | undefined;
-  readonly deadlineMs: number | undefined;
+  readonly deadline: number | 'keep' | undefined;
 }
 
 function kvdPut(call: Call): void {
   const [, key, value] = call.args as readonly [Buffer, Buffer, Buffer];
   const problem = sizeProblem(call, key, value);
   if (problem !== undefined) return call.reply(problem);
-  const { context, deadlineMs } = readOptions(call, key, 3, true);
+  const { context, deadline } = readOptions(call, key, 3, true);
   const supersedes: Supersedes = context ?? 'nothing';
-  const deadline = deadlineMs === undefined ? undefined : { deadline: deadlineMs };
-  write(call, key, { type: 'put', value, supersedes, ...deadline });
+  write(call, key, { type: 'put', value, supersedes, ...(deadline !== undefined && { deadline }) });
 }
 
 /** Without a context it deletes what DEL would: all that the coordinator holds or reads. */
@@ -129,23 +130,33 @@ function kvdDel(call: Call): void {
 function readOptions(call: Call, key: Buffer, from: number, mayExpire: boolean): WriteOptions {
   const { args, services } = call;
   let context: Uint8Array | undefined;
-  let deadlineMs: number | undefined;
-  for (let i = from; i < args.length; i += 2) {
+  let deadline: WriteOptions['deadline'];
+  for (let i = from; i < args.length; i++) {
     const option = optionName(args[i]);
-    const word = args[i + 1];
+    if (mayExpire && option === 'KEEPTTL' && deadline === undefined) {
+      deadline = 'keep';
+      continue;
+    }
+    const word = args[++i];
     if (word === undefined) throw new Refused(SYNTAX);
     if (option === 'CONTEXT' && context === undefined) {
       const opened = spells(word, INCOMPLETE) ? NOTHING_SEEN : openContext(services, key, word);
       if (typeof opened === 'string') throw new Refused(`ERR ${opened}`);
       context = opened;
-    } else if (mayExpire && (option === 'EX' || option === 'PX') && deadlineMs === undefined) {
-      deadlineMs = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
+    } else if (mayExpire && (option === 'EX' || option === 'PX') && deadline === undefined) {
+      deadline = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
     } else throw new Refused(SYNTAX);
   }
-  return { context, deadlineMs };
+  return { context, deadline };
 }
 
-function write(call: Call, key: Buffer, operation: WriteOperation): void {
+/** The id under which the key's record lists the request. */
+function idOf({ token, checksum }: NamedRequest): string {
+  return Buffer.concat([token.subarray(0, REQUEST_ID_BYTES.name), checksum], REQUEST_ID_BYTES.all).toString('latin1');
+}
+
+function write(call: Call, key: Buffer, plain: Extract<WriteOperation, { readonly type: 'put' | 'delete' }>): void {
+  const operation = call.request === undefined ? plain : { ...plain, requestId: idOf(call.request) };
   withConsistency(call, key, (consistency) =>
     operate(call, consistency, key, operation, (outcome, failed) =>
       call.reply(outcome === undefined ? (failed as RespValue) : sealContext(call.services, key, outcome.context)),

@@ -16,7 +16,7 @@ import {
   spells,
   TooMuch,
 } from '@kvd/redis';
-import { type CommandsOperation, ReplicationError, type SequenceResult } from '@kvd/replication';
+import { type CommandsOperation, ReplicationError, type SequenceResult, type SingleOperation } from '@kvd/replication';
 import type { CommandSpec, ExecutorServices } from '../../../database/database.ts';
 import { encoded, isNothing } from '../../../database/encoded-replies.ts';
 import { Executor, type Runnable } from '../../../database/executor/executor.ts';
@@ -68,6 +68,7 @@ export function commandsAtCoordinator(
 
 class CoordinatorExecutor extends Executor<ReplicatedStore> {
   readonly #writer: RespWriter;
+  readonly #commandCount: number;
   readonly #replies: SequenceResult[] = [];
   #published: SequenceResult[] | undefined;
   #counts: RunCounts | undefined;
@@ -79,6 +80,7 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
     const { commands, protocol } = operation;
     super(store, services, protocol === 3 ? 3 : 2, store.records.isRepeated);
     this.#writer = writer;
+    this.#commandCount = commands.length;
     store.cache = services.caches[services.database];
     store.budget.keepOverhead(ARGUMENT_OVERHEAD_BYTES * commands.reduce((sum, { length }) => sum + length, 0));
     if (!commands.some(isShipped)) return;
@@ -156,12 +158,19 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
         this.cacheUse?.noteReads(spec, args);
         if (hasLookups(spec.lookups, args)) countLookups(spec, args, store, this.counts);
         if (operation === undefined) return (run as Run)(store, args) as RespValue;
-        const change = checkedOperation(operation, args, store, store.valueBytesMax);
+        let change = checkedOperation(operation, args, store, store.valueBytesMax);
+        if (this.request !== undefined) change &&= this.#withToken(change, this.request.token);
         return change ? operation.reply(store.change(args[1] as Buffer, change), args) : (read as Read)(store, args);
       });
     } catch (error) {
       return replyOfError(store, error);
     }
+  }
+
+  /** Gives a lone increment its request's id, because a retry that is decided locally looks for the id in the counter. */
+  #withToken(change: SingleOperation, requestToken: Uint8Array): SingleOperation {
+    const isAlone = this.#commandCount === 2 && !this.store.records.hasScripts;
+    return isAlone && (change.type === 'add' || change.type === 'add-float') ? { ...change, requestToken } : change;
   }
 
   protected *finish(_: Command, first: RespValue): Generator<undefined, RespValue> {

@@ -1,0 +1,198 @@
+/** Writes with `KVD.WITH REQUEST`, in each kind of database. All keys begin with `o` or `u`, so the history leaves them alone. */
+import { describe, expect, test } from 'vitest';
+import { isOk, LOST, textOf } from '../../workloads/kind.ts';
+import { RandomStream } from '../../world/random.ts';
+import { DatabaseScenario } from '../consistent/database-scenario.ts';
+
+const KINDS = {
+  'always-writable': { consistent: false },
+  consistent: { consistent: true },
+  sharded: { consistent: true, shards: 4 },
+};
+
+async function start(settings) {
+  const scenario = new DatabaseScenario({ mode: 'sloppy', datacenters: undefined, ...settings });
+  await scenario.boot();
+  await (settings.consistent ? scenario.settle() : scenario.wait(3000));
+  const open = (machine) => {
+    const socket = scenario.open(machine);
+    socket.session.database = settings.consistent ? 1 : 0;
+    return socket;
+  };
+  /** Sends the lines on a new connection, and returns the last reply. */
+  const say = async (machine, ...lines) => {
+    const socket = open(typeof machine === 'number' ? scenario.machine(machine) : machine);
+    socket.send(...lines.map((line) => (Array.isArray(line) ? line : line.split(' '))));
+    await scenario.until(() => socket.received.length === lines.length);
+    socket.destroy();
+    return textOf(socket.received.at(-1));
+  };
+  return { scenario, open, say };
+}
+
+/** Each write, and a read that would show a second run. `@` stands for a prefix of keys in one slot. */
+const WRITES = [
+  ['RPUSH @list a b c d', 'LRANGE @list 0 -1'],
+  ['LPOP @list', 'LRANGE @list 0 -1'],
+  ['LMOVE @list @other LEFT RIGHT', 'LRANGE @other 0 -1'],
+  ['BLPOP @none @list 1', 'LRANGE @list 0 -1'],
+  ['HINCRBY @hash n 5', 'HGET @hash n'],
+  ['ZINCRBY @board 2 ada', 'ZSCORE @board ada'],
+  ['INCRBY @n 3', 'GET @n'],
+  ['APPEND @text abc', 'GET @text'],
+  ['SET @lock me NX', 'GET @lock'],
+  ['GETDEL @lock', 'EXISTS @lock'],
+  ['SADD @set a b', 'SCARD @set'],
+  ['RENAME @text @renamed', 'GET @renamed'],
+  ['XADD @stream 1-* f v', 'XLEN @stream'],
+  ['XGROUP CREATE @stream g 0', 'XLEN @stream'],
+  ['XREADGROUP GROUP g c BLOCK 100 STREAMS @stream >', 'XPENDING @stream g'],
+  ['JSON.SET @doc $ [] NX', 'JSON.GET @doc'],
+  ['JSON.ARRAPPEND @doc $ 1', 'JSON.GET @doc'],
+  ["EVAL return(redis.call('incr',KEYS[1])+redis.call('incr',KEYS[1])) 1 @twice", 'GET @twice'],
+  ['LPUSH @n wrong-type', 'GET @n'],
+  ['DEL @n @set', 'EXISTS @n'],
+];
+
+describe.each(Object.entries(KINDS))('%s', (_, settings) => {
+  test('a write that is repeated at any node takes effect once, and gets its first reply', async () => {
+    const { say } = await start(settings);
+    for (const [i, lines] of WRITES.entries()) {
+      const [[write, read], [plainWrite, plainRead]] = ['u{a}', 'u{b}'].map((tag) =>
+        lines.map((line) => line.replaceAll('@', tag)),
+      );
+      const expected = (await say(0, plainWrite)).replaceAll('{b}', '{a}');
+      for (const node of [0, 1, 2]) expect(await say(node, `KVD.WITH REQUEST id${i} ${write}`), write).toBe(expected);
+      expect(await say(0, read), write).toBe(await say(0, plainRead));
+    }
+  });
+
+  test('a retry does not undo later writes, also across slots and in a transaction', async () => {
+    const { say } = await start(settings);
+    const multi = ['KVD.WITH REQUEST m MULTI', 'INCR o{t}n', 'INCR o{t}n', 'RPUSH u{t}l x', 'EXEC'];
+    for (const node of [0, 1]) {
+      expect(await say(node, 'KVD.WITH REQUEST set MSET oa 1 ob 1 oc 1')).toMatch(/OK/);
+      expect(await say(node, 'KVD.WITH REQUEST del DEL oa ob oz')).toBe('2');
+      expect(await say(node, ...multi)).toBe('1,2,1');
+      if (node === 0) await say(2, 'MSET ob later oc later');
+    }
+    expect(await say(2, 'MGET oa ob oc o{t}n')).toBe('null,later,later,2');
+  });
+
+  test('an id that cannot protect its request is refused, and nothing is done', async () => {
+    const { say } = await start(settings);
+    await say(0, 'KVD.WITH REQUEST one INCRBY on 1');
+    expect(await say(1, 'KVD.WITH REQUEST one INCRBY on 2')).toMatch(/ERR kvd: the request id was used for another/);
+    for (const line of ['MOVE on 5', 'PUBLISH news hello'])
+      expect(await say(1, `KVD.WITH REQUEST two ${line}`), line).toMatch(/NOID/);
+    expect(await say(1, 'WATCH on', 'KVD.WITH REQUEST three MULTI', 'INCR on', 'EXEC')).toMatch(/NOID.*WATCH/);
+    expect(await say(2, 'KVD.WITH REQUEST one GET on')).toBe('1');
+    expect(await say(2, `SET o:kvd:request:${'0'.repeat(36)} x`)).toMatch(/reserved/);
+  });
+
+  test('a blocked pop gives its element to the retry of a client that has gone', async () => {
+    const { scenario, open, say } = await start(settings);
+    const pop = 'KVD.WITH REQUEST pop BLPOP u{q}first u{q}jobs 0';
+    const [gone, retry] = [0, 1].map((node) => open(scenario.machine(node)));
+    for (const socket of [gone, retry]) socket.send(pop.split(' '));
+    await scenario.wait(500);
+    await say(2, 'RPUSH u{q}jobs a b');
+    await scenario.wait(2000);
+    expect([gone, retry].map(({ received }) => received.map(textOf))).toEqual([['u{q}jobs,a'], ['u{q}jobs,a']]);
+    await say(2, 'RPUSH u{q}first c');
+    expect(await say(2, pop)).toBe('u{q}jobs,a');
+    expect(await say(2, 'LRANGE u{q}jobs 0 -1')).toBe('b');
+  });
+
+  test('an id holds for two minutes, and leaves no trace that a client sees', async () => {
+    const { scenario, open, say } = await start(settings);
+    for (const node of [0, 1, 2]) await say(node, 'CONFIG SET notify-keyspace-events KA');
+    const listener = open(scenario.machine(0));
+    listener.send(['PSUBSCRIBE', '__keyspace*']);
+    await scenario.wait(500);
+    const push = 'KVD.WITH REQUEST push RPUSH ulist x';
+    expect(await say(0, push)).toBe('1');
+    await scenario.wait(119_000);
+    expect(await say(1, push)).toBe('1');
+    for (const line of ['KEYS *', 'RANDOMKEY']) expect(await say(2, line), line).toBe('ulist');
+    expect(await say(2, 'DBSIZE')).toBe('1');
+    await scenario.wait(40_000);
+    expect(await say(2, 'DBSIZE')).toBe('1');
+    expect(await say(2, 'INFO stats')).toMatch(/expired_keys:0/);
+    expect(listener.received.slice(1).map((message) => textOf(message.at(-1)))).toEqual(['rpush']);
+    expect(await say(1, push)).toBe('2');
+  });
+
+  test('no retry is applied twice while nodes are killed and cut off', async () => {
+    const { scenario, say } = await start({ ...settings, timeoutMs: 1000 });
+    const [random, replies] = [new RandomStream(1, 0, 0), []];
+    let [isOver, running, retries] = [false, 6, 0];
+    const send = (words, done) => {
+      const machine = random.pick(scenario.cluster.up);
+      const settled = (reply) => {
+        if (isOk(reply) && random.chance(0.9)) return done(reply);
+        retries += Number(reply === LOST || /UNCERTAIN/.test(textOf(reply)));
+        scenario.later(50, () => send(words, done));
+      };
+      scenario.call(machine, words, settled, settings.consistent ? 1 : 0);
+    };
+    const push = (client, n) =>
+      send(['KVD.WITH', 'REQUEST', `${client}-${n}`, 'RPUSH', 'ulog', `${client}-${n}`], (length) => {
+        replies[length - 1] = `${client}-${n}`;
+        if (isOver) running--;
+        else scenario.later(random.below(40), () => push(client, n + 1));
+      });
+    for (let client = 0; client < running; client++) push(client, 0);
+    for (let fault = 0; fault < 6; fault++) {
+      await scenario.wait(300);
+      const machine = scenario.machine(fault % 3);
+      if (fault < 3) await scenario.restart(machine);
+      else scenario.isolate(machine);
+      await scenario.wait(fault < 3 ? 500 : 2500);
+      scenario.network.mendAll();
+    }
+    isOver = true;
+    await scenario.until(() => running === 0);
+    expect(retries).toBeGreaterThan(0);
+    expect((await say(0, 'LRANGE ulog 0 -1')).split(',')).toEqual(replies);
+  });
+});
+
+describe('in a partition', () => {
+  async function split() {
+    const started = await start({ consistent: false, nodes: 5 });
+    const { scenario, say } = started;
+    const { machines } = scenario.cluster;
+    const { row } = JSON.parse(await say(0, 'KVD.LOCATE ocart'));
+    const small = [machines.find(({ id }) => id === row[0]), machines.find(({ id }) => !row.includes(id))];
+    const large = machines.filter((machine) => !small.includes(machine));
+    const read = async (machine) => (await say(machine, 'KVD.GET ocart')).split(',');
+    await say(0, 'SET ocart tea EX 1000');
+    await scenario.wait(500);
+    const [context] = await read(0);
+    scenario.cut(small, large);
+    await scenario.wait(4000);
+    return { ...started, small: small[0], large: large[0], read, context };
+  }
+
+  test('a KVD.PUT that both sides run is one write, which stays replaced', async () => {
+    const { scenario, say, small, large, read, context } = await split();
+    const put = `KVD.WITH REQUEST add KVD.PUT ocart tea+milk CONTEXT ${context} KEEPTTL`;
+    for (const side of [small, large]) await say(side, put);
+    // The context of a retry covers the first run, so this write leaves no sibling.
+    await say(large, `KVD.PUT ocart milk CONTEXT ${await say(large, put)} KEEPTTL`);
+    await scenario.heal();
+    await say(small, put);
+    expect((await read(small)).slice(1)).toEqual(['milk']);
+    expect(Number(await say(small, 'TTL ocart'))).toBeGreaterThan(900);
+  });
+
+  test('the small side refuses a push with an id, and takes an increment that is decided locally once', async () => {
+    const { scenario, say, small, large } = await split();
+    expect(await say(small, 'KVD.WITH W 1 REQUEST push RPUSH u{ocart} x')).toMatch(/CLUSTERDOWN.*nothing was done/);
+    expect(await say(large, 'KVD.WITH REQUEST add INCR o{ocart}n')).toBe('1');
+    expect(await say(small, 'KVD.WITH DECISIONS local REQUEST add INCR o{ocart}n')).toBe('1');
+    await scenario.heal();
+    expect(await say(small, 'GET o{ocart}n')).toBe('1');
+  });
+});
