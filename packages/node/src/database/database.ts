@@ -58,12 +58,14 @@ export interface Database {
   loadingMarkers(call: Call, most: number, done: (markers: readonly Buffer[]) => void): void;
   /** Counts the keys of which this node holds a replica. The call is cheap, because the node keeps a running count. */
   keysHeld(): KeyCounts & { readonly progress: number };
-  /** Counts the keys with a conflict, without a scan. Absent if this kind of database has no siblings. */
+  /** The keys with a conflict, which are counted without a scan. Absent if this kind of database has no siblings. */
   readonly conflicts?: {
     /** Counts those of which this node holds a replica. */
     held(): number;
     /** Counts those of the whole cluster, each once. */
     count(call: Call, done: (count: number) => void): void;
+    /** The error for a client while a member's release cannot count, list or copy conflicts. */
+    refusal(call: Call): string | undefined;
   };
   /** Estimates the number of the database's keys in the whole cluster, without asking other nodes. */
   estimatedKeys(): KeyCounts;

@@ -20,8 +20,8 @@ export interface Feature {
   readonly version: number;
 }
 
-/** Older nodes cannot list or count conflicts, and their tables may hold conflicts that lack index entries. */
-export const CONFLICT_INDEX: Feature = { name: 'the index of conflicts', version: 9 };
+/** Older nodes cannot list, count or copy conflicts, and their tables may hold conflicts that lack index entries. */
+export const CONFLICT_INDEX: Feature = { name: 'listing and copying siblings', version: 9 };
 
 export class MemberVersions {
   readonly #engine: Pick<Engine, 'getSync' | 'commit'>;

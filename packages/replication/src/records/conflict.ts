@@ -5,7 +5,8 @@
  */
 import { equalBytes } from '../wire/encoding.ts';
 import { FOREVER_MS } from './deadline.ts';
-import type { DottedRecord } from './record-types.ts';
+import { rankingTimeOf } from './joint-time.ts';
+import type { DottedRecord, LiveValue } from './record-types.ts';
 import { isString, siblings, winner } from './record.ts';
 
 /** Whether a reader finds a conflict in a key's record at `nowMs`. */
@@ -29,4 +30,17 @@ export function conflictUntilMs(record: DottedRecord): number {
   const times = [0, ...deadlines].filter((atMs) => atMs < FOREVER_MS).sort((a, b) => a - b);
   const last = times.findLastIndex((atMs) => hasConflict(record, atMs));
   return last < 0 ? 0 : (times[last + 1] ?? FOREVER_MS);
+}
+
+/**
+ * Returns the values of a conflict in the order in which a copy must write them, so that GET finds the same value in
+ * the copy. Returns undefined if the key has no conflict, or if GET finds nothing.
+ */
+export function valuesToCopy(record: DottedRecord, nowMs: number): readonly LiveValue[] | undefined {
+  const shown = winner(record, nowMs);
+  if (shown === undefined || !hasConflict(record, nowMs)) return undefined;
+  const others = siblings(record, nowMs).toSorted((a, b) => rankingTimeOf(a) - rankingTimeOf(b));
+  // A counter whose base lies behind a delete shows a total that is none of its siblings.
+  const at = others.findLastIndex(({ bytes }) => equalBytes(bytes, shown.bytes));
+  return [...others.filter((_, i) => i !== at), shown];
 }

@@ -1,4 +1,7 @@
-/** `SCAN … TYPE siblings` and the counts of conflicts agree with what KVD.GET shows. `heal` also checks each index. */
+/**
+ * `SCAN … TYPE siblings` and the counts of conflicts agree with what KVD.GET shows, and commands on whole keys carry
+ * siblings. `heal` also checks each index.
+ */
 import { WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey, prefixEnd } from '@kvd/replication';
 import { expect, onTestFinished, test } from 'vitest';
@@ -24,6 +27,14 @@ class Conflicts extends Scenario {
     let reply = '';
     for (const command of commands.split('; ')) reply = textOf(await send(command.split(' ')));
     return reply;
+  }
+
+  async values(key: string, database = 0): Promise<string[]> {
+    return (await this.say(`SELECT ${database}; KVD.WITH R 3 KVD.GET ${key}`))
+      .split(',')
+      .slice(1)
+      .filter(Boolean)
+      .sort();
   }
 
   /** Each page goes to the next node, which has to find the cursor's position by itself. */
@@ -145,4 +156,70 @@ test('a directory without the index finds its conflicts, and lists them meanwhil
   await scenario.wait(3000);
   expect(await scenario.say('KVD.STATS CONFLICTS')).toBe('{"0":700}');
   scenario.checkIndexes();
+});
+
+test.each([
+  ['RENAME o{1}a o{1}b', 'o{1}b', 0],
+  ['RENAMENX o{1}a o{1}b', 'o{1}b', 0],
+  ['COPY o{1}a o{1}b', 'o{1}b', 0],
+  ['SET o{1}b old; MULTI; COPY o{1}a o{1}b REPLACE; EXEC', 'o{1}b', 0],
+  ['MULTI; RENAME o{1}a o{1}c; RENAME o{1}c o{1}b; EXEC', 'o{1}b', 0],
+  ["EVAL redis.call('rename',KEYS[1],KEYS[2]) 2 o{1}a o{1}b", 'o{1}b', 0],
+  ['SELECT 2; SET o2 old; SELECT 0; COPY o{1}a o2 DB 2 REPLACE', 'o2', 2],
+  ['MOVE o{1}a 2', 'o{1}a', 2],
+  ['MULTI; MOVE o{1}a 2; EXEC', 'o{1}a', 2],
+])('%s carries the siblings with their deadlines', async (commands, target, database) => {
+  const scenario = await Conflicts.start({ nodes: 3, r: 2, w: 2 });
+  await scenario.say('KVD.PUT o{1}a first; KVD.PUT o{1}a brief EX 5; KVD.PUT o{1}a last EX 1000');
+  expect(await scenario.say(commands)).not.toContain('error');
+  expect(await scenario.values('o{1}a')).toEqual(commands.includes('COPY') ? ['brief', 'first', 'last'] : []);
+  expect(await scenario.values(target, database)).toEqual(['brief', 'first', 'last']);
+  expect(await scenario.say(`SELECT ${database}; GET ${target}`)).toBe('last');
+  await scenario.wait(6000);
+  expect(await scenario.values(target, database)).toEqual(['first', 'last']);
+  expect(Number(await scenario.say(`SELECT ${database}; TTL ${target}`))).toBeGreaterThan(980);
+  scenario.checkIndexes();
+});
+
+test('a target that cannot take the siblings leaves both keys as they were', async () => {
+  const scenario = await Conflicts.start({ nodes: 3, r: 2, w: 2 });
+  await scenario.say('KVD.DATABASE SET 1 CONSISTENT; KVD.KEYSPACE SET PREFIX olww RULE lww');
+  await scenario.say('KVD.PUT o{1} a; KVD.PUT o{1} b; SET olww{1} old; SELECT 2; SET o{1} other');
+  for (const [command, expected] of [
+    ['MOVE o{1} 1', 'siblings, which a consistent database cannot hold'],
+    ['COPY o{1} o DB 1', 'siblings, which a consistent database cannot hold'],
+    ['RENAME o{1} olww{1}', 'siblings, which a keyspace with the rule lww cannot hold'],
+    ['COPY o{1} olww DB 2', 'siblings, which a keyspace with the rule lww cannot hold'],
+    ['MOVE o{1} 2', /^0$/],
+  ] as const) {
+    expect(await scenario.say(command)).toMatch(expected);
+    expect(await scenario.values('o{1}')).toEqual(['a', 'b']);
+  }
+  expect([await scenario.values('olww{1}'), await scenario.values('o{1}', 2)]).toEqual([['old'], ['other']]);
+  expect(await scenario.say('SELECT 1; DBSIZE')).toBe('0');
+  expect(await scenario.say('SELECT 1; SET o v; SCAN 0 COUNT 1000 TYPE siblings')).toBe('0,');
+});
+
+test('RENAME loses nothing of a key behind a delete, or of more siblings than a write may leave', async () => {
+  const scenario = await Conflicts.start({ nodes: 3 });
+  const [a, b, c] = [0, 1, 2].map((i) => scenario.machine(i)) as [Machine, Machine, Machine];
+  await scenario.say('KVD.WITH W 3 SET o{1}hidden old');
+  scenario.cut([a], [b, c]);
+  await scenario.wait(8000);
+  for (const side of [a, b]) for (let i = 0; i < 40; i++) await scenario.say(`KVD.PUT o{1}many ${side.id}-${i}`, side);
+  await scenario.say('SET o{1}hidden new', a);
+  await scenario.wait(2000);
+  await scenario.say('DEL o{1}hidden', b);
+  await scenario.heal();
+  expect(await scenario.say('RENAME o{1}hidden o{1}to')).toContain('no such key');
+  expect(await scenario.values('o{1}hidden')).toEqual(['new']);
+  for (const command of [
+    'RENAME o{1}many o{1}to',
+    'MULTI; SET o{1}x 1; RENAME o{1}many o{1}to; EXEC',
+    'MOVE o{1}many 2',
+  ]) {
+    expect(await scenario.say(command)).toContain('KVD.GET the key and KVD.PUT one value');
+    expect(await scenario.values('o{1}many')).toHaveLength(80);
+    expect([await scenario.values('o{1}to'), await scenario.values('o{1}many', 2)]).toEqual([[], []]);
+  }
 });

@@ -30,7 +30,7 @@ import { execInSlot } from './exec.ts';
 import { explain } from './explain.ts';
 import { entryOf } from './key-requests.ts';
 import { LOAD_ROUTES } from './keys/load.ts';
-import { countConflicts, keysInSlot, loadingMarkers, SCAN_ROUTES } from './keys/scan.ts';
+import { countConflicts, keysInSlot, loadingMarkers, refusalOfConflicts, SCAN_ROUTES } from './keys/scan.ts';
 import { VERSION_ROUTES } from './keys/versions.ts';
 import { runNamed } from './named-requests.ts';
 import { sendPipeline } from './pipelined-requests.ts';
@@ -103,7 +103,11 @@ export class AlwaysWritableDatabase implements Database {
   readonly exec = execInSlot;
   readonly keysInSlot = keysInSlot;
   readonly loadingMarkers = loadingMarkers;
-  readonly conflicts = { held: (): number => this.entry.conflictsHeld(), count: countConflicts };
+  readonly conflicts = {
+    held: (): number => this.entry.conflictsHeld(),
+    count: countConflicts,
+    refusal: refusalOfConflicts,
+  };
   readonly entry: Entry;
   readonly cluster: ClusterAccess;
 

@@ -1,12 +1,26 @@
 /** Helpers of commands that span databases. COPY and MOVE send transactions on one key, in a database of any kind. */
 import { Buffer } from 'node:buffer';
-import { type Command, errorOf, NOTHING, Refused, type RespValue } from '@kvd/redis';
-import { DATABASES } from '@kvd/replication';
+import { type Command, errorOf, failure, NOTHING, Refused, type RespValue } from '@kvd/redis';
+import { DATABASES, deadlineMsOf, type LiveValue, valuesToCopy } from '@kvd/replication';
+import { asBuffer, decodeOutline } from '@kvd/replication/internal';
 import { historyOf, refusalOfRole } from '../../cluster/databases/history-settings.ts';
+import { REPLACE } from '../../database/argument-checks.ts';
 import { type Call, derivedCall, type KeyTransaction, kindOf } from '../../database/database.ts';
 import { bulkStrings, bytesOfReply, isNothing, numberAt } from '../../database/encoded-replies.ts';
+import {
+  COPY_SIBLINGS,
+  COPY_TO,
+  MOVE_SIBLINGS,
+  MOVE_TO,
+  READ_OUTLINES,
+  refusalOfSiblings,
+} from '../../database/executor/internal-commands.ts';
 
-export const ABSTTL: Buffer = Buffer.from('absttl');
+const ABSTTL = Buffer.from('absttl');
+const NX = Buffer.from('nx');
+
+/** The internal commands that write the target: for a key with one value, and for one with siblings. */
+const WRITES = { copy: [COPY_TO, COPY_SIBLINGS], move: [MOVE_TO, MOVE_SIBLINGS] } as const;
 
 /** The same call in another database. Throws Refused. */
 export function callIn(call: Call, database: number): Call {
@@ -24,17 +38,46 @@ export function checkTakesWrites({ services }: Call, database: number): void {
 export interface Contents {
   readonly deadline: Buffer;
   readonly payload: Buffer;
+  /** Set if the key has a conflict. The payload holds only the last of these values. */
+  readonly siblings: readonly LiveValue[] | undefined;
 }
 
-export function readsOf(key: Buffer): readonly Command[] {
-  return ['dump', 'pexpiretime'].map((name) => [Buffer.from(name), key]);
+export function readsOf({ services }: Call, key: Buffer): readonly Command[] {
+  const reads: Command[] = ['dump', 'pexpiretime'].map((name) => [Buffer.from(name), key]);
+  // An outline leaves out a value only if the record has no other.
+  return kindOf(services).conflicts === undefined ? reads : [...reads, [READ_OUTLINES, key]];
 }
 
 /** Takes the replies to `readsOf`. Undefined if the key does not exist. */
-export function contentsIn([dumped = null, expiry = null]: readonly RespValue[]): Contents | undefined {
+export function contentsIn(
+  { services }: Call,
+  [dumped = null, expiry = null, outlines]: readonly RespValue[],
+): Contents | undefined {
   if (isNothing(dumped)) return undefined;
   const deadline = Buffer.from(String(Math.max(0, numberAt(bytesOfReply(expiry)).value)));
-  return { deadline, payload: bulkStrings(bytesOfReply(dumped))[0] as Buffer };
+  const record = outlines === undefined ? undefined : bulkStrings(bytesOfReply(outlines))[0];
+  const siblings = record?.length ? valuesToCopy(decodeOutline(record), services.nowMs()) : undefined;
+  return { deadline, payload: bulkStrings(bytesOfReply(dumped))[0] as Buffer, siblings };
+}
+
+export interface Target {
+  readonly command: keyof typeof WRITES;
+  readonly key: Buffer;
+  readonly replaces: boolean;
+}
+
+/**
+ * Returns the command that writes the contents in the call's database. If that database cannot take their siblings, the
+ * client gets an error, and the result is undefined.
+ */
+export function writeOf(call: Call, { command, key, replaces }: Target, contents: Contents): Command | undefined {
+  const [{ deadline, payload, siblings }, [forOne, forSeveral]] = [contents, WRITES[command]];
+  if (siblings === undefined) return [forOne, key, deadline, payload, ABSTTL, ...(replaces ? [REPLACE] : [])];
+  const { conflicts } = kindOf(call.services);
+  const refusal = conflicts === undefined ? refusalOfSiblings('a consistent database') : conflicts.refusal(call);
+  if (refusal !== undefined) return void call.reply(failure(refusal));
+  const values = siblings.flatMap((value) => [Buffer.from(String(deadlineMsOf(value) ?? 0)), asBuffer(value.bytes)]);
+  return [forSeveral, key, replaces ? REPLACE : NX, ...values];
 }
 
 /** The client gets the first error. */

@@ -4,11 +4,10 @@
  */
 import type { Buffer } from 'node:buffer';
 import { readCopyOptions } from '@kvd/redis';
-import { isCopyWithDatabase, REPLACE, withoutOwnDatabase } from '../../database/argument-checks.ts';
+import { isCopyWithDatabase, withoutOwnDatabase } from '../../database/argument-checks.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
-import { COPY_TO } from '../../database/executor/internal-commands.ts';
 import { run } from '../../database/run-command.ts';
-import { ABSTTL, callIn, contentsIn, readsOf, transact } from './across-databases.ts';
+import { callIn, contentsIn, readsOf, transact, writeOf } from './across-databases.ts';
 
 export function withCopyToDatabase(spec: CommandSpec): CommandSpec {
   const { run: _, ...traits } = spec;
@@ -22,10 +21,11 @@ function copyToDatabase(call: Call): void {
   if (database === undefined) return run(call.services.commandTable.resolve(args), derivedCall(call, { args }));
   const inTarget = callIn(call, database);
   const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
-  transact(call, { commands: readsOf(from), key: from, isReadOnly: true }, (replies) => {
-    const contents = contentsIn(replies);
+  transact(call, { commands: readsOf(call, from), key: from, isReadOnly: true }, (replies) => {
+    const contents = contentsIn(call, replies);
     if (contents === undefined) return call.reply(0);
-    const write = [COPY_TO, to, contents.deadline, contents.payload, ABSTTL, ...(replaces ? [REPLACE] : [])];
+    const write = writeOf(inTarget, { command: 'copy', key: to, replaces }, contents);
+    if (write === undefined) return;
     transact(inTarget, { commands: [write], key: to, isReadOnly: false }, ([copied = null]) => call.reply(copied));
   });
 }

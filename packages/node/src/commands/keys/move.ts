@@ -13,8 +13,8 @@ import { type Command, errorOf, failure, integerOf, ONE_KEY, Refused, spells } f
 import { isCopyWithDatabase } from '../../database/argument-checks.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
-import { checksumOf, KEY_CHECKSUM, MOVE_FROM, MOVE_TO, MOVE_UNDO } from '../../database/executor/internal-commands.ts';
-import { ABSTTL, callIn, checkTakesWrites, contentsIn, readsOf, transact } from './across-databases.ts';
+import { checksumOf, KEY_CHECKSUM, MOVE_FROM, MOVE_UNDO } from '../../database/executor/internal-commands.ts';
+import { callIn, checkTakesWrites, contentsIn, readsOf, transact, writeOf } from './across-databases.ts';
 
 const ATTEMPTS_MAX = 8;
 const KEEPS_CHANGING = failure(
@@ -39,21 +39,24 @@ function move(call: Call, attempt = 1): void {
   if (inTarget.services.database === services.database)
     throw new Refused('ERR source and destination objects are the same');
   const retry = (): void => (attempt < ATTEMPTS_MAX ? move(call, attempt + 1) : reply(KEEPS_CHANGING));
-  transact(call, { commands: readsOf(key), key, isReadOnly: true, needsVersion: true }, (replies, readVersion) => {
-    const contents = contentsIn(replies);
-    if (contents === undefined) return reply(0);
-    const source = { call, version: readVersion, checksum: checksumOf(contents.payload) };
-    const commands = [
-      [MOVE_TO, key, contents.deadline, contents.payload, ABSTTL],
-      [KEY_CHECKSUM, key],
-    ];
-    transact(inTarget, { commands, key, isReadOnly: false, needsVersion: true }, (written, version) => {
-      const [created, checksum] = written.map(bytesOfReply) as [Buffer, Buffer];
-      if (numberAt(created).value === 0) return reply(0);
-      const target = { call: inTarget, version, checksum: bulkStrings(checksum)[0] as Buffer };
-      deleteOne({ source, target }, retry);
-    });
-  });
+  transact(
+    call,
+    { commands: readsOf(call, key), key, isReadOnly: true, needsVersion: true },
+    (replies, readVersion) => {
+      const contents = contentsIn(call, replies);
+      if (contents === undefined) return reply(0);
+      const source = { call, version: readVersion, checksum: checksumOf(contents.payload) };
+      const write = writeOf(inTarget, { command: 'move', key, replaces: false }, contents);
+      if (write === undefined) return;
+      const commands = [write, [KEY_CHECKSUM, key]];
+      transact(inTarget, { commands, key, isReadOnly: false, needsVersion: true }, (written, version) => {
+        const [created, checksum] = written.map(bytesOfReply) as [Buffer, Buffer];
+        if (numberAt(created).value === 0) return reply(0);
+        const target = { call: inTarget, version, checksum: bulkStrings(checksum)[0] as Buffer };
+        deleteOne({ source, target }, retry);
+      });
+    },
+  );
 }
 
 /** Calls `retry` if it has deleted the target, and replies otherwise. */

@@ -59,6 +59,11 @@ export const LAST_IDS: Buffer = Buffer.from('last-ids');
 export const COPY_TO: Buffer = Buffer.from('copy-to');
 
 export const MOVE_TO: Buffer = Buffer.from('move-to');
+/** Only an always-writable database runs these three (always-writable/replica/commands/record-commands.ts). */
+export const READ_OUTLINES: Buffer = Buffer.from('read-outlines');
+export const COPY_SIBLINGS: Buffer = Buffer.from('copy-siblings');
+export const MOVE_SIBLINGS: Buffer = Buffer.from('move-siblings');
+
 export const MOVE_UNDO = 'move-undo';
 export const KEY_CHECKSUM: Buffer = Buffer.from('key-checksum');
 export const WATCH_AFTER = 'watch-after';
@@ -75,6 +80,11 @@ const INTERNAL = { arity: -2, flags: [], group: 'kvd', firstKey: 1, lastKey: -1,
 /** The spec of an internal command whose arguments are all keys. */
 export function internal<On>(name: Buffer | string, run: Run<On>, own?: Partial<CommandSpec>): CommandSpec {
   return { ...INTERNAL, name: String(name), run: run as Run, ...own };
+}
+
+/** The error of a RENAME, COPY or MOVE whose target would keep only one sibling. */
+export function refusalOfSiblings(target: string): string {
+  return `ERR kvd: the key has siblings, which ${target} cannot hold; nothing was done. KVD.GET the key and KVD.PUT one value with the context first`;
 }
 
 const copyTo: Run = (store, args) => {

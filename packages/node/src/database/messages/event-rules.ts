@@ -190,11 +190,11 @@ const ROWS: readonly Row[] = [
   ['set', several(compareAndSetRules)],
   ['evict', event('e', 'evicted', positive)],
   ['delifeq delex', several(() => [])],
-  ['copy-to', event('g', 'copy_to', positive)],
+  ['copy-to copy-siblings', event('g', 'copy_to', positive)],
   ['copy-page', event('g', 'restore', isLastPage)],
   ['resume-copy', event('g', 'restore', isCopyComplete)],
   ['put-siblings', event('$', 'set', positive)],
-  ['move-to', event('g', 'move_to', positive)],
+  ['move-to move-siblings', event('g', 'move_to', positive)],
   ['move-from', event('g', 'move_from', positive)],
   ['move-undo', several(() => [])],
 

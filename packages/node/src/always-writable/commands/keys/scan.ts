@@ -42,7 +42,7 @@ function scan(call: Call): void {
   );
 }
 
-function refusalOfConflicts({ services }: Call): string | undefined {
+export function refusalOfConflicts({ services }: Call): string | undefined {
   const { versions } = clusterOf(services);
   return versions.hasMemberBelow(CONFLICT_INDEX.version) ? versions.refusalOf(CONFLICT_INDEX) : undefined;
 }

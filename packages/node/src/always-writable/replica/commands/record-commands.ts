@@ -1,10 +1,18 @@
 import { NOTHING, type RespValue, type Run, spells } from '@kvd/redis';
 import type { CommandSpec } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
-import { addInternalCommands, EVICT, internal, WHOLE_KEY } from '../../../database/executor/internal-commands.ts';
-import { putWith } from '../../../database/executor/key-operations.ts';
+import {
+  addInternalCommands,
+  COPY_SIBLINGS,
+  EVICT,
+  internal,
+  MOVE_SIBLINGS,
+  READ_OUTLINES,
+  WHOLE_KEY,
+} from '../../../database/executor/internal-commands.ts';
 import type { Extent } from '../records/record-store.ts';
 import type { ReplicatedStore } from '../store/replicated-store.ts';
+import { checkKeepsSiblings, type Sibling, writeSiblings } from '../store/sibling-values.ts';
 import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../store/staged-copy.ts';
 
 /**
@@ -32,13 +40,14 @@ import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../store/staged-
  *       which replaces the target, and after the last one. A size limit does not refuse it.
  *   `put-siblings KEY MODE DEADLINE VALUE [DEADLINE VALUE …]`
  *       Runs `KVD.LOAD SIBLINGS`.
+ *   `copy-siblings …`, `move-siblings …`
+ *       Like `put-siblings`, for the target of a `COPY` or `MOVE` to another database. They fail under the rule `lww`.
  *   `await-memory`
  *       Alone, and with the id of a request that was refused for lack of memory, waits up to 200 ms for its permit. The
  *       result is applied if that request should be sent again now.
  */
 
 export const READ_RECORDS: Buffer = Buffer.from('read-records');
-export const READ_OUTLINES: Buffer = Buffer.from('read-outlines');
 export const SEEN_LIVE: Buffer = Buffer.from('seen-live');
 export const JOINT_WRITE: Buffer = Buffer.from('joint-write');
 export const BEGIN_COPY: Buffer = Buffer.from('begin-copy');
@@ -79,13 +88,21 @@ function copyStep(
 const putSiblings: Run<ReplicatedStore> = (store, args) => {
   const key = args[1] as Buffer;
   if (spells(args[2] as Buffer, 'nx') && store.typeOf(key) !== undefined) return 0;
-  for (let i = 3; i < args.length; i += 2) {
-    const [deadline, value] = [Number(String(args[i])), args[i + 1] as Buffer];
-    const expiry = deadline > 0 ? { deadline } : {};
-    store.change(key, i === 3 ? putWith(value, expiry) : { type: 'put', value, supersedes: 'nothing', ...expiry });
-  }
+  const siblings: Sibling[] = [];
+  for (let i = 3; i < args.length; i += 2)
+    siblings.push({ deadline: Number(String(args[i])) || undefined, value: args[i + 1] as Buffer });
+  writeSiblings(store, key, siblings);
   return 1;
 };
+
+const putAllSiblings: Run<ReplicatedStore> = (store, args) => {
+  checkKeepsSiblings(store, args[1] as Buffer);
+  return putSiblings(store, args);
+};
+
+function writingSiblings(name: Buffer, run: Run<ReplicatedStore>): CommandSpec {
+  return { ...WHOLE_KEY, name: String(name), arity: -5, flags: ['write', 'denyoom'], run: run as Run };
+}
 
 /** The records in a reply of READ_RECORDS. */
 export function recordsIn(reply: RespValue): readonly (Buffer | undefined)[] {
@@ -100,7 +117,9 @@ addInternalCommands([
   copyStep(BEGIN_COPY, (store, keys) => void beginCopy(store, keys)),
   copyStep(COPY_PAGE, copyPage),
   copyStep(RESUME_COPY, (store, keys, keptUntil) => Buffer.from(resumeCopy(store, keys, Number(String(keptUntil))))),
-  { ...WHOLE_KEY, name: String(PUT_SIBLINGS), arity: -5, flags: ['write', 'denyoom'], run: putSiblings as Run },
+  writingSiblings(PUT_SIBLINGS, putSiblings),
+  writingSiblings(COPY_SIBLINGS, putAllSiblings),
+  writingSiblings(MOVE_SIBLINGS, putAllSiblings),
   internal(EVICT, evict, { flags: ['write'] }),
   internal(READ_RECORDS, exporting('whole')),
   internal(READ_OUTLINES, exporting('outline'), { needsNoValue: true }),

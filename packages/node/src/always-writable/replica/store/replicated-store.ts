@@ -4,6 +4,7 @@ import { deadlineMsOf, type DottedRecord, siblings, typeOfValue } from '@kvd/rep
 import type { Cache } from '../../../database/eviction/cache.ts';
 import { contentOf, deadlineOfKey, writeContent } from './contents.ts';
 import { restoreContent, storedElements } from './restored-values.ts';
+import { checkKeepsSiblings, siblingsOf, writeSiblings } from './sibling-values.ts';
 import { StoredStream } from './streams/consumer-group.ts';
 import type { StoredCollection } from '../transactions/collection.ts';
 import { Transaction } from '../transactions/transaction.ts';
@@ -73,15 +74,27 @@ export class ReplicatedStore extends Transaction implements Store {
   }
 
   whole(key: Buffer): ReturnType<Store['whole']> {
-    const content = contentOf(this, key);
-    if (content === undefined) return undefined;
-    const deadlineMs = deadlineOfKey(this, key);
-    const copyTo = (target: Buffer): void => writeContent(this, target, content, deadlineMs);
+    const copyTo = this.#copierOf(key);
+    if (copyTo === undefined) return undefined;
     const moveTo = (target: Buffer): void => {
       this.delete(key);
       copyTo(target);
     };
     return { copyTo, moveTo };
+  }
+
+  /** Reads the key, and returns the function that writes it elsewhere. Undefined if the key does not exist. */
+  #copierOf(key: Buffer): ((target: Buffer) => void) | undefined {
+    const values = this.typeOf(key) === 'string' ? siblingsOf(this, key) : undefined;
+    if (values !== undefined)
+      return (target) => {
+        checkKeepsSiblings(this, target);
+        writeSiblings(this, target, values);
+      };
+    const content = contentOf(this, key);
+    if (content === undefined) return undefined;
+    const deadlineMs = deadlineOfKey(this, key);
+    return (target) => writeContent(this, target, content, deadlineMs);
   }
 
   restore(key: Buffer, value: RedisValue, deadlineMs: number | undefined): void {

@@ -87,6 +87,11 @@ export class Transaction extends TransactionScope {
     return this.#whole(key).own.record;
   }
 
+  /** False under the rule `lww`. */
+  keepsSiblings(key: Uint8Array): boolean {
+    return this.records.keepsSiblings(this.#touch(key));
+  }
+
   /** The key's encoded record, for the entry node. A strict request also replicates it, so that later reads see it. */
   exportRecord(key: Uint8Array, extent: Extent): Buffer | undefined {
     const touched = extent === 'whole' ? this.#whole(key) : this.records.withoutDraft(this.#touch(key));

@@ -247,6 +247,10 @@ export class WorkingSet {
     return memberNumberOf(dot.actor) === ring.member(self)?.number;
   }
 
+  keepsSiblings({ address }: TouchedKey): boolean {
+    return !this.#deps.rules.isLww(address);
+  }
+
   keyAddresses(): readonly Uint8Array[] {
     return Array.from(this.#keys.values(), (key) => key.address);
   }
