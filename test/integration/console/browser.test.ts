@@ -102,6 +102,34 @@ test('two siblings are resolved with the keyboard', async () => {
   expect((await client.kvd.get('shop:cart')).values.map(String)).toEqual(['apples, bread']);
 });
 
+test('the health card leads to the conflicts, and writes behind a delete can be kept or dropped', async () => {
+  for (const key of ['kept', 'dropped']) {
+    const seen = String(await client.command('KVD.PUT', key, 'old'));
+    await client.command('KVD.PUT', key, `${key} in secret`);
+    await client.command('KVD.WITH', 'W', '3', 'KVD.DEL', key, 'CONTEXT', seen);
+  }
+  await press('link', 'Cluster');
+  await see('Health', 'Unresolved conflicts');
+  await screenshot('conflict-count');
+  await press('link', 'Resolve 2 conflicts in database 0');
+  await see('Search', '2 keys');
+  for (const [key, choice] of [
+    ['kept', 'kept in secret'],
+    ['dropped', 'Delete the key'],
+  ] as const) {
+    await listed(key).press('Enter');
+    await see('Siblings', `${key} in secret`);
+    await page.getByRole('radio', { name: choice }).press('Space');
+    await screenshot('conflict');
+    await press('button', 'Resolve');
+    await listed(key).waitFor({ state: 'detached' });
+  }
+  await see('Search', 'No conflicts match.');
+  expect([String(await send('GET kept')), (await client.kvd.get('dropped')).values]).toEqual(['kept in secret', []]);
+  await page.getByLabel('Show').selectOption('All keys');
+  await listed('kept').waitFor();
+});
+
 test('markup in a key and its value stays text', async () => {
   await client.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
   await Promise.all(Array.from({ length: 60 }, () => send('GET older')));

@@ -24,6 +24,7 @@ export function liveCluster() {
       view,
       found,
       warnings,
+      conflicts,
       notes,
       state,
       statsByMember: stats,
@@ -45,7 +46,16 @@ export function liveCluster() {
         hints: Object.entries(hintsPending).filter(([, slots]) => slots > 0),
       };
     });
-    return { timeMs: view.nowMs, members, problems: found, warnings, notes, epoch: state.epoch, change: state.change };
+    return {
+      timeMs: view.nowMs,
+      members,
+      problems: found,
+      warnings,
+      conflicts,
+      notes,
+      epoch: state.epoch,
+      change: state.change,
+    };
   };
 }
 

@@ -19,16 +19,21 @@ export interface Matches {
   readonly next?: string | undefined;
 }
 
-/** The text is looked up as a name, which needs no scan. It is also a pattern, or a prefix if it has no wildcard. */
+/**
+ * The text is looked up as a name, which needs no scan. It is also a pattern, or a prefix if it has no wildcard. With
+ * `conflicts`, only keys that have a conflict match.
+ */
 export async function search(call: Call): Promise<Matches> {
   const [text, cursor] = [call.input.bytes('pattern'), call.input.text('cursor', '0')];
+  const onlyConflicts = call.input.text('conflicts', '') !== '';
   const isPattern = /[*?[]/.test(text.toString('latin1'));
   const pattern = isPattern ? text : Buffer.from(`${text.toString('latin1').replaceAll('\\', '\\\\')}*`, 'latin1');
+  if (onlyConflicts) return scan(call, ['MATCH', pattern, 'TYPE', 'siblings'], cursor);
   if (cursor === '0' && text.length > 0 && (await exists(call, text))) {
     const exact = shown(text);
     return { keys: [exact], exact, next: pattern.length > PATTERN_BYTES_MAX ? undefined : AFTER_EXACT };
   }
-  return scan(call, pattern, cursor === AFTER_EXACT ? '0' : cursor);
+  return scan(call, ['MATCH', pattern], cursor === AFTER_EXACT ? '0' : cursor);
 }
 
 async function exists({ connection }: Call, key: Buffer): Promise<boolean> {
@@ -41,13 +46,13 @@ async function exists({ connection }: Call, key: Buffer): Promise<boolean> {
   }
 }
 
-async function scan({ connection }: Call, pattern: Buffer, from: string): Promise<Matches> {
+async function scan({ connection }: Call, options: readonly (string | Buffer)[], from: string): Promise<Matches> {
   const endMs = performance.now() + STEP.ms;
   const keys = new Set<string>();
   let [cursor, bytes] = [from, 0];
   let count: number = SCAN_COUNT.first;
   do {
-    const [next, found] = (await connection.command('SCAN', cursor, 'MATCH', pattern, 'COUNT', `${count}`)) as [
+    const [next, found] = (await connection.command('SCAN', cursor, ...options, 'COUNT', `${count}`)) as [
       Buffer,
       Buffer[],
     ];

@@ -52,18 +52,27 @@ export async function hasSiblings(connection: Connection, key: Buffer): Promise<
 
 export async function siblings({ connection, input }: Call) {
   const key = input.bytes('key');
-  if (await isConsistent(connection, key)) return { context: '', values: [] };
+  if (await isConsistent(connection, key)) return { context: '', values: [], isHidden: false };
   const { context, values } = await versionsOf(connection, key);
-  return { context, values: values.map(({ bytes, ...rest }) => ({ ...rest, text: preview(bytes) })) };
+  // One value is a conflict too, if a later delete or expiry hides it from GET.
+  const [only] = values.length === 1 ? values : [];
+  const shown = only && ((await connection.command('GET', key)) as Buffer | null);
+  const isHidden = only !== undefined && !shown?.equals(only.bytes);
+  return { context, values: values.map(({ bytes, ...rest }) => ({ ...rest, text: preview(bytes) })), isHidden };
 }
 
 /**
- * Replaces the siblings that the user has seen, by the one with the digest `keep` or else by `value`. A write that
- * came in between survives as a sibling. `expiresMs` is the deadline that the user has chosen, or 0 for none. It may be left
+ * Replaces the siblings that the user has seen, by the one with the digest `keep` or else by `value`. If `keep` is
+ * `nothing`, it deletes them. A write that came in between survives as a sibling.
+ * `expiresMs` is the deadline that the user has chosen, or 0 for none. It may be left
  * out if all siblings have the same.
  */
 export async function resolve({ connection, input }: Call) {
   const [key, keep] = [input.bytes('key'), input.text('keep', '')];
+  if (keep === 'nothing') {
+    await connection.command('KVD.DEL', key, 'CONTEXT', input.text('context'));
+    return {};
+  }
   const { values } = await versionsOf(connection, key);
   const kept = values.find(({ digest }) => digest === keep);
   if (keep !== '' && kept === undefined)
@@ -82,7 +91,7 @@ export async function resolve({ connection, input }: Call) {
 async function versionsOf(connection: Connection, key: Buffer) {
   const { context, values } = await connection.kvd.get(key);
   const listed = await connection.kvd.siblings(key);
-  const writes = listed.siblings.filter(({ deleted }) => !deleted);
+  const writes = listed.siblings.filter(({ deleted, expiresMs }) => !deleted && (expiresMs ?? Infinity) > Date.now());
   // The two replies do not line up for a counter, or after a write between them.
   const isAligned = listed.context === context && writes.length === values.length;
   return {

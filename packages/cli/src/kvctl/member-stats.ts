@@ -1,9 +1,10 @@
 /** The statistics that each member reports about itself (`KVD.STATS`). */
 import type { DatabaseStatus, GroupTotals, MachineReport, TransferProgress } from '@kvd/node/internal';
+import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { formatSize } from '../size.ts';
-import { type Connection, type ConnectionTarget, isLoginRefused } from './connection.ts';
-import { MemberConnections } from './member-connections.ts';
+import { type Connection, type ConnectionTarget, connect, isLoginRefused } from './connection.ts';
+import { asResult, MemberConnections, membersOf } from './member-connections.ts';
 import { type CertificateReport, type MemberStatus, parseInfo, parseJson, textOf } from './replies.ts';
 
 /** How long `quickStats` waits for each member's reply. */
@@ -17,6 +18,8 @@ export interface MemberStats extends Partial<MachineReport> {
   /** The member's reply to KVD.MEMBERS. Only present if another member has fetched these stats. */
   readonly members?: unknown;
   readonly keys?: number;
+  /** How many of its keys have a conflict. */
+  readonly conflicts?: number;
   readonly diskBytes?: number;
   readonly consistent?: readonly DatabaseStatus[];
   readonly transfer?: TransferProgress;
@@ -66,6 +69,29 @@ export async function quickStats(target: ConnectionTarget, members: readonly Mem
   const timeoutMs = Math.min(target.timeoutMs, BRIEF_TIMEOUT_MS);
   using connections = await MemberConnections.open({ ...target, timeoutMs }, members);
   return await statsOfAll(connections, members);
+}
+
+/**
+ * Returns the members that the asked node cannot reach, but that answer kvctl. The cores of a node share one address,
+ * so the core that answers says which of the others are up.
+ */
+export async function runningApart(
+  target: ConnectionTarget,
+  members: readonly MemberStatus[],
+): Promise<readonly string[]> {
+  const timeoutMs = Math.min(target.timeoutMs, BRIEF_TIMEOUT_MS);
+  const away = members.filter(({ reachable, isLost }) => reachable === false && !isLost);
+  const ask = async (cores: readonly MemberStatus[]): Promise<readonly string[]> => {
+    const { host, port } = cores[0] as MemberStatus;
+    using connection = await connect({ ...target, host, port, timeoutMs });
+    const seen = await membersOf(connection);
+    const isAtAddress = (member: MemberStatus): boolean => member.host === host && member.port === port;
+    if (!seen.some((member) => member.isSelf && isAtAddress(member))) return [];
+    return cores.flatMap(({ id }) => (seen.some((member) => member.id === id && member.reachable) ? id : []));
+  };
+  const nodes = Map.groupBy(away, ({ host, port }) => formatAddress(host, port));
+  const answers = await Promise.all([...nodes.values()].map((cores) => ask(cores).catch(asResult)));
+  return answers.flatMap((ids) => (ids instanceof CliError ? [] : ids));
 }
 
 /** Returns the summed transfer progress of all bootstrapping members, or undefined if no member is bootstrapping. */

@@ -183,9 +183,13 @@ function memberProblems(member: MemberStatus, { isServed, isAnyWhole, isChanging
     problems.push(lossProblem(id, isChanging));
     if (state !== 'alive' || reachable === false) return problems;
   }
+  if (member.isRunningApart) {
+    const advice = `check the network and firewalls between the nodes, including the peer port of ${host}; a restart will not help. "${look}" shows its side. Writes to one key on both sides become siblings`;
+    return [...problems, { problem: `${id} is running, but cannot be reached from here: suspect the network`, advice }];
+  }
   if (state !== 'alive') {
     const by = suspectedBy.length === 0 ? '' : ` (not heard by ${suspectedBy.join(', ')})`;
-    const advice = `start ${id} again at ${formatAddress(host, port)}, unless it is starting already (its log and /readyz say so) or a supervisor does it ("npm start" is one, for the nodes that it has started)${isServed ? '; until then others stand in for it' : ''}`;
+    const advice = `if ${id} is still running, check the network to it. If it has stopped, start ${id} again at ${formatAddress(host, port)}, unless it is starting already (its log and /readyz say so) or a supervisor does it ("npm start" is one, for the nodes that it has started)${isServed ? '; until then others stand in for it' : ''}`;
     problems.push({ problem: `${id} is ${state}${by}`, advice });
   } else if (reachable === false) {
     const soon =
@@ -280,7 +284,10 @@ function foundingProblems(members: readonly MemberStatus[]): Problem[] {
   const absent = members.filter(({ reachable, isLost }) => reachable === false && !isLost).map(({ id }) => id);
   if (absent.length === 0 || !members.some(({ filling }) => filling !== undefined)) return [];
   const problem = `no member that answers has data; this may be an old cluster whose data is on ${absent.join(', ')}`;
-  const advice = `start ${absent.join(', ')}. A node with an empty or copied directory serves only once a member with data, or every member, has answered`;
+  const stopped = members
+    .filter(({ id, isRunningApart }) => absent.includes(id) && !isRunningApart)
+    .map(({ id }) => id);
+  const advice = `${stopped.length === 0 ? 'repair the network' : `start ${stopped.join(', ')}`}. A node with an empty or copied directory serves only once a member with data, or every member, has answered`;
   return [{ problem, advice }];
 }
 
@@ -303,16 +310,18 @@ function fillProblem(
   };
 }
 
-function clusterProblems({ cluster }: ClusterView): Problem[] {
+function clusterProblems({ cluster, members }: ClusterView): Problem[] {
+  const away = members.filter(({ reachable, isLost }) => reachable === false && !isLost);
+  const isPartition = away.length > 0 && away.every(({ isRunningApart }) => isRunningApart);
+  const todo = isPartition ? 'repair the network' : 'check the network, and start the nodes that have stopped';
   const state = cluster['cluster_state'];
   if (state !== undefined && state !== 'ok') {
-    const advice =
-      'too few nodes are reachable for R and W: start the missing ones; until then KVD.WITH R 1 reads what is there';
+    const advice = `too few nodes are reachable for R and W: ${todo}; until then KVD.WITH R 1 reads what is there`;
     return [{ problem: `the cluster's state is ${state}`, advice }];
   }
   const lost = Number(cluster['cluster_slots_fail'] ?? 0);
   if (!(lost > 0)) return [];
-  const advice = 'start one of their owners again: "kvctl ring --runs" names them';
+  const advice = `${todo}; "kvctl ring --runs" names the owners`;
   return [{ problem: `no owner of ${lost} slots can be reached from here`, advice }];
 }
 

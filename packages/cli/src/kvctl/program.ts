@@ -8,6 +8,7 @@ import { addCluster } from './commands/cluster/cluster.ts';
 import { runHints } from './commands/cluster/hints.ts';
 import { runMembers } from './commands/cluster/members.ts';
 import { runLocate, runRing } from './commands/cluster/ring.ts';
+import { addConflicts } from './commands/conflicts.ts';
 import { addDatabase } from './commands/database.ts';
 import { runExplain } from './commands/explain.ts';
 import { addExport } from './commands/export.ts';
@@ -47,6 +48,7 @@ export function createKvctlProgram(terminal: Terminal, environment: Environment 
   addKeyCommands(builder);
   addLookingCommands(builder);
   addScan(builder);
+  addConflicts(builder);
   addClusterCommands(builder);
   addCluster(builder);
   addKeyspace(builder);

@@ -29,6 +29,8 @@ export interface MemberStatus {
   readonly isLost: boolean;
   /** Whether the asked node can reach the member now; undefined if it does not say. */
   readonly reachable: boolean | undefined;
+  /** The asked node cannot reach the member, but kvctl has. */
+  readonly isRunningApart?: true | undefined;
   /** For how long requests have avoided the member because it is slow. */
   readonly slowMs?: number | undefined;
   /** Why the two do not talk to each other, when one has refused. */

@@ -131,7 +131,7 @@ test('every command has help with examples', async () => {
   expect(names).toEqual(
     expect.arrayContaining(['get', 'put', 'del', 'scan', 'locate', 'explain', 'status', 'members', 'ring', 'hints']),
   );
-  expect(names).toHaveLength(24);
+  expect(names).toHaveLength(25);
   for (const name of names.filter((name) => name !== 'help')) {
     const help = await runAlone({}, name, '--help');
     expect([help.exitCode, help.output.join('\n')]).toEqual([0, expect.stringContaining(`kvctl ${name}`)]);

@@ -90,6 +90,25 @@ test('scan follows the cursor to its end, and passes pattern, count and type on'
   expect(json.output).toEqual(['{"key":"u:1"}', '{"key":"u:2"}', '{"key":"u:\\n3"}']);
 });
 
+test('conflicts lists each key with its number of values, and skips one that has been deleted', async () => {
+  const answers = {
+    'SCAN 0 MATCH c* COUNT 250 TYPE siblings': resp3(['5', ['c\n1', 'gone']]),
+    'SCAN 5 MATCH c* COUNT 250 TYPE siblings': resp3(['0', ['c2']]),
+    ...{ 'KVD.GET c\n1': resp3(['t', ['a', 'b']]), 'EXISTS c\n1': resp3(1) },
+    ...{ 'KVD.GET gone': resp3(['t', []]), 'EXISTS gone': resp3(0) },
+    ...{ 'KVD.GET c2': resp3(['t', ['a']]), 'EXISTS c2': resp3(0) },
+  };
+  expect((await runKvctl(answers, 'conflicts', 'c*')).output).toEqual([
+    'VALUES  GET RETURNS  KEY',
+    '2       the latest   c\\x0a1',
+    '1       nothing      c2',
+  ]);
+  const json = await runKvctl(answers, 'conflicts', 'c*', '--json', '--limit', '1');
+  expect(json.output).toEqual(['{"key":"c\\n1","values":2,"hidden":false}']);
+  const none = await runKvctl({ 'SCAN 0 COUNT 250 TYPE siblings': resp3(['0', []]) }, 'conflicts');
+  expect(none).toMatchObject({ exitCode: 0, output: [], errors: ['no key in database 0 has a conflict'] });
+});
+
 test('scan --limit stops, and asks no further', async () => {
   const answers = { 'SCAN 0 COUNT 500': resp3(['5', ['a', 'b', 'c']]) };
   expect(await runKvctl(answers, 'scan', '--limit', '2')).toMatchObject({ exitCode: 0, output: ['a', 'b'] });

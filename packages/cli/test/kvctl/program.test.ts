@@ -36,6 +36,7 @@ const statusAnswers = (members: readonly object[]) => ({
   'CLUSTER INFO': bulk('cluster_state:ok\r\ncluster_current_epoch:1\r\n'),
   'KVD.MEMBERS': bulk(JSON.stringify(members)),
   'KVD.CLUSTER STATUS': bulk('{}'),
+  'KVD.STATS CONFLICTS': bulk('{}'),
 });
 
 test('get prints the value, and --local asks the node alone', async () => {
@@ -96,13 +97,44 @@ test('locate tells slot, owners and fallbacks', async () => {
 });
 
 test('status says what is wrong and exits with 1', async () => {
-  const { exitCode, output } = await run(statusAnswers([alive, dead]), 'status');
+  const stopped = await startRespServer({});
+  await stopped.stop();
+  const { exitCode, output } = await run(statusAnswers([alive, { ...dead, port: stopped.port }]), 'status');
   expect(exitCode).toBe(1);
   expect(output[0]).toBe('1 of 2 members alive and reachable, ring epoch 1');
   expect(output.filter((line) => line.startsWith('wrong'))).toEqual([
     'wrong: node-2 is dead (not heard by node-1, node-3)',
     'wrong: writes for nodes that cannot take them wait here as hints: for node-2 (2 slots)',
   ]);
+});
+
+test('status suspects the network if a member that the cluster calls dead answers', async () => {
+  const answers: Record<string, string> = {};
+  const apart = await startRespServer(answers);
+  const at = { ...dead, port: apart.port };
+  answers['KVD.MEMBERS'] = bulk(JSON.stringify([{ ...at, state: 'alive', reachable: true, self: true }]));
+  const cluster = bulk('cluster_state:fail\r\n');
+  const { exitCode, output } = await run({ ...statusAnswers([alive, at]), 'CLUSTER INFO': cluster }, 'status');
+  await apart.stop();
+  expect(exitCode).toBe(1);
+  expect(output).toContain('wrong: node-2 is running, but cannot be reached from here: suspect the network');
+  expect(output.join('\n')).not.toMatch(/\bstart\b/);
+});
+
+test.each([
+  [
+    bulk('{"0":2281,"3":1}'),
+    7,
+    [/database 0, 2281 keys have .*"kvctl conflicts"/, /1 key has .*"kvctl -n 3 conflicts"/],
+  ],
+  ['-CLUSTERDOWN no owner\r\n', 7, [/^warning: at least 7 keys have unresolved siblings/]],
+  ['-CLUSTERDOWN no owner\r\n', 0, [/^all is well$/, /could not be counted/]],
+])('status reports conflicts, and exits with 0 (%#)', async (counted, conflicts, expected) => {
+  const stats = bulk(JSON.stringify({ version: '1', conflicts }));
+  const answers = { ...statusAnswers([alive]), 'KVD.STATS': stats, 'KVD.STATS CONFLICTS': counted };
+  const { exitCode, output } = await run(answers, 'status');
+  const lines = output.filter((line) => /siblings|all is well/.test(line));
+  expect([exitCode, lines]).toEqual([0, expected.map((pattern) => expect.stringMatching(pattern))]);
 });
 
 test('status does not say that all is well while a quota refuses writes', async () => {

@@ -5,6 +5,7 @@ import { colour, count, duration, milliseconds, size } from '../format.ts';
 import { IsSilent } from '../liveness.tsx';
 import { Badge, Card, Empty, Loaded, Swatch, Table } from '../parts.tsx';
 import { RingCard } from '../ring.tsx';
+import { keysLink } from '../route.ts';
 import { Charts } from './charts.tsx';
 import { Databases } from './databases.tsx';
 import { ShardsCard } from './shards.tsx';
@@ -41,7 +42,7 @@ export function ClusterPage() {
   );
 }
 
-function Health({ members, problems, warnings }: Cluster) {
+function Health({ members, problems, warnings, conflicts }: Cluster) {
   if (useContext(IsSilent))
     return (
       <Card title="Health" aside={<Badge tone="warn">Unknown</Badge>}>
@@ -50,7 +51,13 @@ function Health({ members, problems, warnings }: Cluster) {
     );
   const up = members.filter(({ state, reachable }) => state === 'alive' && reachable).length;
   const verdict =
-    problems.length === 0 ? <Badge tone="good">All is well</Badge> : <Badge tone="bad">Needs attention</Badge>;
+    problems.length > 0 ? (
+      <Badge tone="bad">Needs attention</Badge>
+    ) : conflicts.total > 0 ? (
+      <Badge tone="warn">Unresolved conflicts</Badge>
+    ) : (
+      <Badge tone="good">All is well</Badge>
+    );
   return (
     <Card title="Health" aside={<span role="status">{verdict}</span>}>
       <p class="figure">
@@ -64,6 +71,13 @@ function Health({ members, problems, warnings }: Cluster) {
       ))}
       {warnings.map((warning) => (
         <p class="notice warn">{warning}</p>
+      ))}
+      {Object.entries(conflicts.byDatabase).map(([database, keys]) => (
+        <p>
+          <a href={keysLink({ database, conflicts: 'yes' })}>
+            Resolve {count(keys)} {keys === 1 ? 'conflict' : 'conflicts'} in database {database}
+          </a>
+        </p>
       ))}
       {problems.length + warnings.length === 0 && <Empty>There is nothing to do.</Empty>}
     </Card>

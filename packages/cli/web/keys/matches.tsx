@@ -18,7 +18,7 @@ export function Matches(view: Omit<TreeView, 'isComplete'>) {
     <>
       <div class="bar">
         <span class="muted" role="status">
-          {isComplete && total === 0 ? 'No keys match.' : summary}
+          {isComplete && total === 0 ? (view.conflicts ? 'No conflicts match.' : 'No keys match.') : summary}
         </span>
         {!isComplete && (
           <button type="button" class="small" onClick={() => setRunning(!isRunning)}>
@@ -36,7 +36,7 @@ export function Matches(view: Omit<TreeView, 'isComplete'>) {
 }
 
 /** The exact match is kept apart from `keys`, so that no folder hides it. */
-function useSearch({ database, pattern }: Pick<TreeView, 'database' | 'pattern'>) {
+function useSearch({ database, pattern, conflicts }: Pick<TreeView, 'database' | 'pattern' | 'conflicts'>) {
   const [found, setFound] = useState<Reply<'search'> & { error?: Error }>({ keys: [], next: '0' });
   const [isRunning, setRunning] = useState(true);
   useEffect(() => {
@@ -47,7 +47,7 @@ function useSearch({ database, pattern }: Pick<TreeView, 'database' | 'pattern'>
       const keys = new Set(found.keys);
       let { exact, next } = found;
       while (next !== undefined && keys.size < found.keys.length + RUN.keys && performance.now() < endMs) {
-        const step = await call('search', { database, pattern, cursor: next });
+        const step = await call('search', { database, pattern, conflicts, cursor: next });
         if (!isCurrent) return;
         exact ??= step.exact;
         next = step.next;

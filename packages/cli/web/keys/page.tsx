@@ -13,6 +13,7 @@ export function KeysPage({ parameters }: { parameters: URLSearchParams }) {
     parameters.get('pattern') ?? '',
     parameters.get('key'),
   ];
+  const conflicts = parameters.get('conflicts') ?? '';
   const [searches, setSearches] = useState(0);
   const [revision, setRevision] = useState(0);
   // A link in the tree changes the pattern too.
@@ -45,6 +46,13 @@ export function KeysPage({ parameters }: { parameters: URLSearchParams }) {
               ))}
             </select>
           </label>
+          <label>
+            Show
+            <select name="conflicts" value={conflicts} onChange={(event) => event.currentTarget.form?.requestSubmit()}>
+              <option value="">All keys</option>
+              <option value="yes">Conflicts</option>
+            </select>
+          </label>
           <button type="submit" class="primary">
             Search
           </button>
@@ -52,7 +60,12 @@ export function KeysPage({ parameters }: { parameters: URLSearchParams }) {
             Open key
           </button>
         </form>
-        <Matches key={`${searches} ${database} ${pattern}`} {...{ database, pattern, revision }} openKey={key} />
+        {/* A resolved key leaves the list of conflicts, so that search starts over after a change. */}
+        <Matches
+          key={`${searches} ${database} ${conflicts && `conflicts ${revision}`} ${pattern}`}
+          {...{ database, pattern, conflicts, revision }}
+          openKey={key}
+        />
       </Card>
       {key === null ? (
         <Empty>Choose a key to see its value, replicas and siblings.</Empty>

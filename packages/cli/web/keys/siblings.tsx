@@ -11,11 +11,18 @@ const expiryOf = (deadlineMs: number): string => (deadlineMs === 0 ? 'No expiry'
 export function Siblings({ address, resolved }: { address: KeyAddress; resolved: () => void }) {
   const { data, error, reload } = useQuery('siblings', address);
   const resolve = useAction('resolve', resolved);
-  const [isMerging, setMerging] = useState(false);
-  if (data === undefined || data.values.length < 2) return <Failure error={error} retry={reload} />;
+  const [choice, choose] = useState<'keep' | 'merge' | 'delete'>('keep');
+  if (data === undefined || (data.values.length < 2 && !data.isHidden)) return <Failure error={error} retry={reload} />;
   const deadlines = [...new Set(data.values.flatMap(({ write }) => (write ? (write.expiresMs ?? 0) : [])))];
   return (
-    <Card title="Siblings" aside={<Badge tone="warn">{data.values.length} concurrent values</Badge>}>
+    <Card
+      title="Siblings"
+      aside={
+        <Badge tone="warn">
+          {data.isHidden ? 'behind a later delete or expiry' : `${data.values.length} concurrent values`}
+        </Badge>
+      }
+    >
       <form
         class="stack"
         onSubmit={submitted((fields) => resolve.run({ ...address, ...fields, context: data.context }))}
@@ -24,7 +31,7 @@ export function Siblings({ address, resolved }: { address: KeyAddress; resolved:
           {data.values.map(({ text, digest, write }) => (
             <label>
               <span>
-                <input type="radio" name="keep" value={digest} required onChange={() => setMerging(false)} /> Keep this
+                <input type="radio" name="keep" value={digest} required onChange={() => choose('keep')} /> Keep this
                 value
               </span>
               <span class="data">{text}</span>
@@ -39,12 +46,17 @@ export function Siblings({ address, resolved }: { address: KeyAddress; resolved:
         </div>
         <label>
           <span>
-            <input type="radio" name="keep" value="" onChange={() => setMerging(true)} /> Write a merged value
+            <input type="radio" name="keep" value="" onChange={() => choose('merge')} /> Write a merged value
           </span>
         </label>
-        {isMerging && <textarea name="value" class="data" aria-label="Merged value" rows={4} required />}
+        <label>
+          <span>
+            <input type="radio" name="keep" value="nothing" onChange={() => choose('delete')} /> Delete the key
+          </span>
+        </label>
+        {choice === 'merge' && <textarea name="value" class="data" aria-label="Merged value" rows={4} required />}
         {deadlines.length === 1 && <input type="hidden" name="expiresMs" value={deadlines[0]} />}
-        {deadlines.length > 1 && (
+        {deadlines.length > 1 && choice !== 'delete' && (
           <label>
             Expiry of the result
             <select name="expiresMs" required>

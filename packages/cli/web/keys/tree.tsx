@@ -14,6 +14,8 @@ type Facts = Reply<'describe'>[number];
 export interface TreeView {
   readonly database: string;
   readonly pattern: string;
+  /** Empty, or `yes` if only keys with a conflict are listed. */
+  readonly conflicts: string;
   readonly openKey: string | null;
   /** Rises when the user changes a key. */
   readonly revision: number;
@@ -67,7 +69,7 @@ function Folder({ branch, prefix, view, isOnly }: { branch: Branch; prefix: stri
       {isOpen && (
         <div class="folder">
           {!view.isComplete && pattern !== view.pattern && (
-            <a class="row narrow" href={keysLink({ database: view.database, pattern })}>
+            <a class="row narrow" href={keysLink({ database: view.database, pattern, conflicts: view.conflicts })}>
               Search only this prefix
             </a>
           )}
@@ -89,9 +91,14 @@ function Leaf({
   facts: Facts | undefined;
   view: TreeView;
 }) {
-  const { database, pattern, openKey } = view;
+  const { database, pattern, conflicts, openKey } = view;
   return (
-    <a class="row" href={keysLink({ database, pattern, key: name })} title={name} aria-current={name === openKey}>
+    <a
+      class="row"
+      href={keysLink({ database, pattern, conflicts, key: name })}
+      title={name}
+      aria-current={name === openKey}
+    >
       <span class="data">{name.slice(prefix.length) || name || <em>empty name</em>}</span>
       {facts !== undefined && <LeafFacts facts={facts} />}
     </a>

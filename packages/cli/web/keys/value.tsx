@@ -70,7 +70,7 @@ export function Value({ address, pages: { cursor, pager, back }, changed }: Prop
         </Loaded>
         {!(isOneValue && hasJson && isFormatted) && pager(facts?.next)}
       </Card>
-      {facts?.type === 'string' && (
+      {(facts?.type === 'string' || query.data?.type === 'none') && (
         <Siblings address={address} resolved={() => changed('The siblings were resolved.')} />
       )}
       {facts?.type === 'stream' && <Groups address={address} />}

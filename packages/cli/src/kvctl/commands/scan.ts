@@ -28,14 +28,24 @@ async function runScan(context: CommandContext, pattern: string | undefined, fla
   const count = numberFlag(flags, 'count', 500, COUNT_MAX);
   const match = pattern === undefined ? [] : ['MATCH', pattern];
   const ofType = flags['type'] === undefined ? [] : ['TYPE', String(flags['type'])];
+  for await (const keys of scanPages(context, [...match, 'COUNT', String(count), ...ofType])) {
+    for (const key of keys.slice(0, left)) printKey(context, key);
+    left -= keys.length;
+    if (left <= 0) return;
+  }
+}
+
+/** Runs SCAN with the options until the cursor ends, or nobody reads the output any more. */
+export async function* scanPages(
+  context: CommandContext,
+  options: readonly string[],
+): AsyncGenerator<readonly Buffer[]> {
   let cursor = '0';
   do {
-    const reply = await context.connection.command('SCAN', cursor, ...match, 'COUNT', String(count), ...ofType);
-    const page = pageOf(reply);
-    for (const key of page.keys.slice(0, left)) printKey(context, key);
-    left -= page.keys.length;
+    const page = pageOf(await context.connection.command('SCAN', cursor, ...options));
+    yield page.keys;
     cursor = page.cursor;
-  } while (cursor !== '0' && left > 0 && context.terminal.isGone !== true);
+  } while (cursor !== '0' && context.terminal.isGone !== true);
 }
 
 function pageOf(reply: Reply): { readonly cursor: string; readonly keys: readonly Buffer[] } {

@@ -1,4 +1,5 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
+import { conflictWarnings, countConflicts } from '../conflict-counts.ts';
 import { databaseLines, databaseProblems } from '../consistent.ts';
 import { type CommandContext, print } from '../context.ts';
 import type { Connection } from '../connection.ts';
@@ -8,6 +9,7 @@ import {
   givingWayClause,
   type MemberStats,
   quickStats,
+  runningApart,
   type StatsByMember,
   totalTransfer,
   transferClause,
@@ -36,13 +38,16 @@ import { CliError } from '../../errors.ts';
 import { printable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
 
+const NOT_COUNTED = 'keys with siblings could not be counted; KVD.STATS CONFLICTS says why';
+
 type StatsSource = (members: readonly MemberStatus[]) => Promise<StatsByMember>;
 
 /** `kvctl status`: exits with 1 if something is wrong, so that a script need not parse the output. */
 export async function runStatus(context: CommandContext): Promise<number> {
-  const { view, found, warnings, full, notes, consistent, info, state } = await diagnose(
+  const { view, found, warnings, isWell, conflicts, notes, consistent, info, state } = await diagnose(
     context.connection,
     (members) => quickStats(context.target, members),
+    (members) => runningApart(context.target, members),
   );
   const { members, cluster } = view;
   const { change, home, formerHome } = state;
@@ -50,7 +55,7 @@ export async function runStatus(context: CommandContext): Promise<number> {
   const advice = found.map((problem) => problem.advice);
   const told = [
     ...lines(view, [...homeLines(state), ...databaseLines(consistent)], found),
-    ...(found.length + full.length === 0 ? ['all is well'] : []),
+    ...(isWell ? ['all is well'] : []),
     ...warnings.map((warning) => `warning: ${warning}`),
     ...notes,
   ];
@@ -62,6 +67,7 @@ export async function runStatus(context: CommandContext): Promise<number> {
       advice,
       warnings,
       notes,
+      conflicts,
       members,
       consistent,
       cluster,
@@ -76,12 +82,21 @@ export async function runStatus(context: CommandContext): Promise<number> {
 }
 
 /** What `kvctl status` and the console report. It may select another database on the connection. */
-export async function diagnose(connection: Connection, statsOf: StatsSource) {
+export async function diagnose(
+  connection: Connection,
+  statsOf: StatsSource,
+  findRunning?: (members: readonly MemberStatus[]) => Promise<readonly string[]>,
+) {
   const info = parseInfo(textOf(await connection.command('INFO')));
   const cluster = parseInfo(textOf(await connection.command('CLUSTER', 'INFO')));
   const listed = await membersOf(connection);
-  const statsByMember = await statsOf(listed);
-  const members = listed.map((member) => withVersion(member, statsByMember));
+  const [statsByMember, running = []] = await Promise.all([statsOf(listed), findRunning?.(listed)]);
+  const members = listed.map(
+    (member): MemberStatus => ({
+      ...withVersion(member, statsByMember),
+      ...(running.includes(member.id) && { isRunningApart: true }),
+    }),
+  );
   const stats = parseJson(await connection.command('KVD.STATS'));
   const state = await clusterStateOf(connection);
   const { change } = state;
@@ -103,10 +118,19 @@ export async function diagnose(connection: Connection, statsOf: StatsSource) {
     ...databaseProblems(shards, statsByMember),
     ...(await incompleteKeyProblems(connection)),
   ];
-  const notes = changeLines(state, statsByMember);
   const full = await fullDatabaseWarnings(connection);
-  const warnings = [...full, ...slowWarnings(view), ...certificateWarnings(view), ...placementWarnings(state)];
-  return { view, found, warnings, full, notes, consistent, info, state, statsByMember };
+  const conflicts = await countConflicts(connection, statsByMember);
+  const unresolved = conflictWarnings(conflicts);
+  const isWell = found.length + full.length + unresolved.length === 0;
+  const warnings = [
+    ...full,
+    ...unresolved,
+    ...slowWarnings(view),
+    ...certificateWarnings(view),
+    ...placementWarnings(state),
+  ];
+  const notes = [...changeLines(state, statsByMember), ...(isWell && !conflicts.isExact ? [NOT_COUNTED] : [])];
+  return { view, found, warnings, isWell, conflicts, notes, consistent, info, state, statsByMember };
 }
 
 /** Versions and certificates are not gossiped, so each member is asked. */

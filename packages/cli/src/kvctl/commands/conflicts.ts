@@ -1,0 +1,61 @@
+/** `kvctl conflicts [PATTERN]`: the keys whose siblings nobody has resolved, printed as they come. */
+import { shown } from '../../byte-text.ts';
+import type { Flags } from '../../command-line.ts';
+import { jsonBytesAs } from '../../output.ts';
+import { type CommandContext, type KvctlBuilder, numberFlag, print } from '../context.ts';
+import { scanPages } from './scan.ts';
+
+const KEYS_PER_PAGE = '250';
+const [VALUES, GET] = ['VALUES', 'GET RETURNS'];
+
+interface Conflict {
+  readonly key: Buffer;
+  readonly values: number;
+  /** A later delete or expiry hides the values from GET. */
+  readonly hidden: boolean;
+}
+
+export function addConflicts({ add, run }: KvctlBuilder): void {
+  const conflicts = add('conflicts [pattern]', 'list the keys that have unresolved siblings', [
+    'kvctl conflicts',
+    "kvctl conflicts 'cart:*' --limit 10",
+    'kvctl -n 2 conflicts --json',
+  ]).option('--limit <number>', 'stop after this many keys');
+  conflicts.action((pattern: string | undefined) =>
+    run(conflicts, (context, flags) => runConflicts(context, pattern, flags)),
+  );
+}
+
+async function runConflicts(context: CommandContext, pattern: string | undefined, flags: Flags): Promise<void> {
+  const limit = flags['limit'] === undefined ? Infinity : numberFlag(flags, 'limit', 1, Number.MAX_SAFE_INTEGER);
+  const options = [...(pattern === undefined ? [] : ['MATCH', pattern]), 'COUNT', KEYS_PER_PAGE, 'TYPE', 'siblings'];
+  let count = 0;
+  for await (const keys of scanPages(context, options)) {
+    // One key at a time, because the siblings of each may be large.
+    for (const key of keys) {
+      const conflict = await conflictOf(context, key);
+      if (conflict !== undefined) printConflict(context, conflict, count++ === 0);
+      if (count === limit) return;
+    }
+  }
+  if (context.json) return;
+  const where = `in database ${context.target.database ?? 0}${pattern === undefined ? '' : ' that matches the pattern'}`;
+  context.terminal.err(
+    count === 0
+      ? `no key ${where} has a conflict`
+      : 'to resolve a key: "kvctl get KEY --siblings", then "kvctl put KEY VALUE --context TOKEN"',
+  );
+}
+
+/** Undefined if the key has been deleted since the scan found it. */
+async function conflictOf({ connection }: CommandContext, key: Buffer): Promise<Conflict | undefined> {
+  const [read, exists] = await Promise.all([connection.command('KVD.GET', key), connection.command('EXISTS', key)]);
+  const [, { length }] = read as [Buffer, Buffer[]];
+  return length === 0 ? undefined : { key, values: length, hidden: exists === 0 };
+}
+
+/** The key is the last column, so the table needs no widths from later rows. */
+function printConflict(context: CommandContext, { key, values, hidden }: Conflict, isFirst: boolean): void {
+  const row = `${String(values).padEnd(VALUES.length)}  ${(hidden ? 'nothing' : 'the latest').padEnd(GET.length)}  ${shown(key)}`;
+  print(context, { ...jsonBytesAs('key', key), values, hidden }, isFirst ? [`${VALUES}  ${GET}  KEY`, row] : [row]);
+}
