@@ -4,7 +4,7 @@
  * not have more than that.
  */
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { rootDirectory } from '../tidy/sources.ts';
 import { isShown, stepsOf } from './support/document-blocks.ts';
@@ -13,6 +13,7 @@ import { BLOCKS, blocksOfKind, NOT_RUN, testBlocks } from './support/documents.t
 /** Documents with `js` blocks, and what runs them. */
 const CODE_RUN_BY: Readonly<Record<string, string | readonly string[]>> = {
   'README.md': 'test/readme.test.ts',
+  'docs/manual/guide.md': 'test/integration/cart-service.test.ts',
   'packages/client/README.md': 'test/integration/client-module.test.ts',
   'packages/embedded/README.md': 'test/integration/applications/embedded.test.ts',
   'packages/level/README.md': 'packages/level/test/readme.medium.test.ts',
@@ -69,9 +70,9 @@ describe('the documents', () => {
     expect(Object.keys(CODE_RUN_BY).sort()).toEqual(
       [...new Set(blocksOfKind('js', 'js recipe').map(({ path }) => path))].sort(),
     );
-    for (const test of Object.values(CODE_RUN_BY).flat()) {
-      expect(readFileSync(join(rootDirectory, test), 'utf8')).toContain('README');
-    }
+    for (const [path, tests] of Object.entries(CODE_RUN_BY))
+      for (const test of [tests].flat())
+        expect(readFileSync(join(rootDirectory, test), 'utf8')).toContain(basename(path, '.md'));
   });
 
   test('what is not run stands in a document', () => {
