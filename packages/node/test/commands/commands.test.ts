@@ -159,7 +159,7 @@ describe('expiry', () => {
 });
 
 describe('requests with an id', () => {
-  test('the same id counts once, another one again', () => {
+  test('an increment that is decided locally counts once for each id', () => {
     expect(wire('KVD.WITH REQUEST a1 INCR k')).toBe(':1');
     expect(wire('KVD.WITH REQUEST a1 INCR k')).toBe(':1');
     expect(wire('KVD.WITH W 1 REQUEST a2 INCRBY k 10')).toBe(':11');
@@ -174,8 +174,8 @@ describe('requests with an id', () => {
     ['KVD.WITH REQUEST', '-ERR syntax error'],
     [`KVD.WITH REQUEST ${'x'.repeat(65)} INCR k`, '-ERR kvd: REQUEST takes an id of 1 to 64 bytes'],
     [
-      'KVD.WITH REQUEST a APPEND k v',
-      '-ERR kvd: APPEND behind KVD.WITH REQUEST is not available: only INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT take effect once under an id; leave REQUEST out',
+      'KVD.WITH REQUEST a MOVE k 1',
+      '-NOID kvd: MOVE is not one write of one database; nothing was done; send the command without REQUEST',
     ],
     ['KVD.WITH REQUEST a INCR', "-ERR wrong number of arguments for 'incr' command"],
   ])('%.40s is an error', (words, reply) => {

@@ -371,6 +371,10 @@ export class MemoryServices implements DatabaseServices {
     });
   }
 
+  isExact(): boolean {
+    return false;
+  }
+
   query(key, operation, consistency, done): void {
     this.write(key, operation, consistency, done);
   }

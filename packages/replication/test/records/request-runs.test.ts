@@ -15,7 +15,7 @@ function coordinators() {
   let steps = 0;
   const clock = { nowMs: START_MS };
   const run = (actor, base, operation) => {
-    const dot = { actor: String(actor).padStart(12, 'a'), counter: ++steps };
+    const dot = { actor: String(actor).padStart(10, 'a'), counter: ++steps };
     const stamp = () => ({ dot, hybridTime: hybridTimeOf(clock.nowMs) + steps });
     return applyOperation(base, operation, { stamp, nowMs: clock.nowMs, valueBytesMax: 1000 });
   };
@@ -30,7 +30,7 @@ const put = (value, seen, id = value) => ({
 });
 const shown = (record) => siblings(record).map(({ bytes }) => String(Buffer.from(bytes)));
 
-test('replicas that run requests again, and merge in any order, show each request at most once and agree', () => {
+test('replicas that run requests again, and merge in any order, show each request at most once and agree', async () => {
   const step = fc.record({ kind: fc.nat(3), at: fc.nat(2), from: fc.nat(2), earlier: fc.nat() });
   const property = fc.property(fc.array(step, { minLength: 1, maxLength: 40, size: 'max' }), (steps) => {
     const { run } = coordinators();
@@ -53,7 +53,7 @@ test('replicas that run requests again, and merge in any order, show each reques
     const expected = requests.map(({ value }) => String(value)).filter((value) => !replaced.has(value));
     expect(shown(merged).sort()).toEqual(expected.sort());
   });
-  fc.assert(property, { seed: 1, numRuns: 400 });
+  await fc.assert(property, { seed: 1, numRuns: 400 });
 });
 
 test('an id that was used for another command is refused', () => {
