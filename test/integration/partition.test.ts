@@ -6,7 +6,7 @@
  * everywhere; and plain SET and GET behave as those of Redis then. The first cut loses everything in silence, as a dead switch
  * does; the second resets connections, as a firewall does.
  */
-import { kvdModule } from '@kvd/client';
+import { bucket, kvdClient, kvdModule } from '@kvd/client';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
 import { NODE_HOST, nameOf, ProxiedCluster } from './support/proxied-cluster.ts';
@@ -100,6 +100,18 @@ describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () 
       await expect.poll(() => client.sendCommand(['KVD.LOCAL', 'GET', 'visits'])).toBe('12');
     }
     expect(await at(2).incr('visits')).toBe(13);
+  });
+
+  test('a node that is alone takes the writes of a bucket, and writes that cannot have their request id', async () => {
+    onTestFailed(() => console.error(cluster.log()));
+    await wholeAgain();
+    cut(1, [2, 3], 'refuse');
+    const resolve = (siblings: string[][]): string[] => siblings.flat().sort();
+    await bucket(at(1), { prefix: 'b:', resolve, r: 1, w: 1 }).update('cart', () => ['apples']);
+    await bucket(at(2), { prefix: 'b:', resolve }).update('cart', () => ['bread']);
+    expect(await kvdClient(at(1)).with({ r: 1, w: 1 }).hSet('alone', 'a', '1')).toBe(1);
+    cluster.proxy.heal();
+    await expect.poll(() => bucket(at(3), { prefix: 'b:', resolve }).get('cart')).toEqual(['apples', 'bread']);
   });
 
   test('while one direction of one link is silent, every node takes writes and shows them', async () => {

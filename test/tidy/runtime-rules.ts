@@ -3,6 +3,7 @@ import { packageOf, type SourceFile } from './sources.ts';
 
 /** The only files that may touch clock, chance, sockets, files or the process. */
 export const SEAMS: readonly string[] = [
+  'packages/client/src/runtime.ts',
   'packages/embedded/src/thread.ts',
   'packages/embedded/src/worker/main.ts',
   'packages/embedded/src/worker/storage.ts',

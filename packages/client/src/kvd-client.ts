@@ -3,18 +3,17 @@
  * because a node-redis module can only describe commands, and sees neither errors nor connections.
  */
 
-import type { NON_STICKY_COMMANDS } from '@redis/client/dist/lib/commands/index.js';
-import type { CommandSignature } from '@redis/client/dist/lib/RESP/types.js';
 import { type RequestOptions, withWords } from './consistency.ts';
 import type { SessionChange } from './consistency-commands.ts';
 import { HeldSession } from './held-session.ts';
 import { kvdModule } from './kvd-module.ts';
 import { checkOptions } from './option-rules.ts';
+import type { CommandName, CommandSignature } from './redis-client.ts';
 import { RETRY_RULES, type RetryOptions, resolveRetries } from './retries.ts';
 import { type AnyClient, Sender } from './sender.ts';
 
 /** The client's own methods for Redis commands, with their arguments and reply types. */
-export type RedisCommands<Client> = Pick<Client, keyof Client & keyof typeof NON_STICKY_COMMANDS>;
+export type RedisCommands<Client> = Pick<Client, keyof Client & CommandName>;
 
 /** The type mapping that `withTypeMapping` has given a client, as far as it affects the replies of kvd's commands. */
 type MappingOf<Client> = Client extends { get(key: string): Promise<Buffer | null> }

@@ -1,12 +1,17 @@
 /** What this package uses of node-redis. */
 import type { CommandParser, RedisArgument, RedisModules } from '@redis/client';
+import type { NON_STICKY_COMMANDS } from '@redis/client/dist/lib/commands/index.js';
 
-export type { CommandParser, RedisArgument } from '@redis/client';
+export type { CommandParser, RedisArgument, TypeMapping } from '@redis/client';
 /** A value as the client's type mapping has it: a string, or a Buffer where the caller asks for bytes. */
 export type { BlobStringReply } from '@redis/client/dist/lib/RESP/types.js';
+export type { CommandSignature } from '@redis/client/dist/lib/RESP/types.js';
 
 /** The commands of one module: what follows `client.kvd.`. */
 export type ModuleCommands = RedisModules[string];
+
+/** The names of node-redis's methods for the commands that are not bound to one connection. */
+export type CommandName = keyof typeof NON_STICKY_COMMANDS;
 
 export type Command = ModuleCommands[string];
 

@@ -5,9 +5,9 @@
  * - A write is repeated after an uncertain attempt only with the same request id, and only within the retry window.
  * - After an uncertain attempt, no error claims that nothing was done, because that attempt may still take effect.
  */
-import { randomUUID } from 'node:crypto';
 import { isCommandsReply, isTemporary, KvdError, kvdErrorOf } from './kvd-error.ts';
 import { COUNT, type OptionRules } from './option-rules.ts';
+import { backOff, monotonicMs, newRequestId } from './runtime.ts';
 
 export interface RetryOptions {
   /**
@@ -24,7 +24,6 @@ export interface RetryOptions {
 }
 
 const WINDOW_MS_MAX = 100_000;
-const BACKOFF_MS_MAX = 1000;
 
 export const RETRY_RULES: OptionRules<RetryOptions> = {
   retryWindowMs: {
@@ -50,18 +49,13 @@ export interface Request {
   send(id: string | undefined, sendWithinMs?: number): Promise<unknown>;
 }
 
-/** Waits for a random time whose limit doubles with each attempt, so that competing clients spread out. */
-export function backOff(attempt: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(10 * 2 ** attempt, BACKOFF_MS_MAX)));
-}
-
 /** Resolves with the reply. Rejects with KvdError, or with TypeError for an argument that cannot be sent. */
 export async function sendWithRetries(request: Request, options: Required<RetryOptions>): Promise<unknown> {
   const { kind, hasId, idNeedsNoMajority } = request;
-  const id = kind === 'write' && !hasId ? randomUUID() : undefined;
-  const beganMs = performance.now();
+  const id = kind === 'write' && !hasId ? newRequestId() : undefined;
+  const beganMs = monotonicMs();
   for (let attempt = 0; ; attempt++) {
-    const windowEndMs = performance.now() + options.retryWindowMs;
+    const windowEndMs = monotonicMs() + options.retryWindowMs;
     let outcome = await attemptOf(request, id);
     if (kind === 'write' && outcome.error?.code === 'UNCERTAIN') return settle(request, id, outcome.error, windowEndMs);
     const code = outcome.error?.code;
@@ -69,7 +63,7 @@ export async function sendWithRetries(request: Request, options: Required<RetryO
       outcome = await attemptOf(request, undefined);
     const { reply, error } = outcome;
     if (error === undefined) return reply;
-    if (!isTemporary(error) || performance.now() - beganMs >= options.refusalRetryMs) throw error;
+    if (!isTemporary(error) || monotonicMs() - beganMs >= options.refusalRetryMs) throw error;
     await backOff(attempt);
   }
 }
@@ -79,7 +73,7 @@ async function settle(request: Request, id: string | undefined, first: KvdError,
   let last = first;
   for (let attempt = 0; last.code !== 'CLOSED' && last.code !== 'ABORTED'; attempt++) {
     await backOff(attempt);
-    const leftMs = Math.floor(endMs - performance.now());
+    const leftMs = Math.floor(endMs - monotonicMs());
     if (leftMs <= 0) break;
     const { reply, error } = await attemptOf(request, id, leftMs);
     if (error === undefined) return reply;

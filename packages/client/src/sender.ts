@@ -1,8 +1,7 @@
 /** Runs commands on any kind of node-redis client, with its key prefix, with request ids and with typed errors. */
 import { Buffer } from 'node:buffer';
-import type { TypeMapping } from '@redis/client';
 import { BYTES } from './option-rules.ts';
-import { type Command, loadDefinitions, type RedisArgument } from './redis-client.ts';
+import { type Command, loadDefinitions, type RedisArgument, type TypeMapping } from './redis-client.ts';
 import { type Request, type RetryOptions, sendWithRetries } from './retries.ts';
 import { versionCommands } from './version-commands.ts';
 

@@ -7,7 +7,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import { KvdError } from '../kvd-error.ts';
-import { backOff } from '../retries.ts';
+import { backOff, monotonicMs } from '../runtime.ts';
 import type { Lifetime, Read, StoredValues } from './stored-values.ts';
 
 /** What a key holds between two changes. */
@@ -57,9 +57,9 @@ export class ChangeQueue {
   }
 
   async #apply(key: Buffer, batch: readonly Waiting[]): Promise<void> {
-    const endMs = performance.now() + this.#retryForMs;
+    const endMs = monotonicMs() + this.#retryForMs;
     for (let attempt = 0; !(await this.#attempt(key, batch)); attempt++) {
-      if (performance.now() >= endMs)
+      if (monotonicMs() >= endMs)
         throw new KvdError(
           'CONTENDED',
           `other clients kept changing the key ${key}, and nothing was written; try again`,
