@@ -59,8 +59,8 @@ export async function sendWithRetries(request: Request, options: Required<RetryO
     let outcome = await attemptOf(request, id);
     if (kind === 'write' && outcome.error?.code === 'UNCERTAIN') return settle(request, id, outcome.error, windowEndMs);
     const code = outcome.error?.code;
-    if (id !== undefined && (code === 'NOID' || (code === 'NOREPLICAS' && !idNeedsNoMajority)))
-      outcome = await attemptOf(request, undefined);
+    const lacksMajority = !idNeedsNoMajority && (code === 'NOREPLICAS' || code === 'CLUSTERDOWN');
+    if (id !== undefined && (code === 'NOID' || lacksMajority)) outcome = await attemptOf(request, undefined);
     const { reply, error } = outcome;
     if (error === undefined) return reply;
     if (!isTemporary(error) || monotonicMs() - beganMs >= options.refusalRetryMs) throw error;

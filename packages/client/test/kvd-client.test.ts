@@ -27,11 +27,14 @@ test('an uncertain write is repeated with its id, also after a refusal and a los
   expect(sent()).toEqual([...Array(5).fill('KVD.WITH REQUEST id1 W 3 RPUSH k a'), 'KVD.WITH REQUEST id2 INCR n']);
 });
 
-test.each([NOID, NOREPLICAS])('after %j a write goes without an id, and is then not repeated', async (refusal) => {
-  const { kvd, sent } = await replying([refusal, UNCERTAIN]);
-  await expect(kvd.with().incr('n')).rejects.toMatchObject({ code: 'UNCERTAIN', effect: 'unknown' });
-  expect(sent()).toEqual(['KVD.WITH REQUEST id1 INCR n', 'INCR n']);
-});
+test.each([NOID, NOREPLICAS, '-CLUSTERDOWN kvd: no deciders\r\n'])(
+  'after %j a write goes without an id, and is then not repeated',
+  async (refusal) => {
+    const { kvd, sent } = await replying([refusal, UNCERTAIN]);
+    await expect(kvd.with().incr('n')).rejects.toMatchObject({ code: 'UNCERTAIN', effect: 'unknown' });
+    expect(sent()).toEqual(['KVD.WITH REQUEST id1 INCR n', 'INCR n']);
+  },
+);
 
 test('put keeps its id after NOREPLICAS', async () => {
   const { kvd, sent } = await replying([NOREPLICAS, bulk('c')]);
