@@ -88,6 +88,30 @@ describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () 
     await everywhere('list', ['both']);
   });
 
+  test('status suspects the network on both sides, and afterwards counts the conflict until it is resolved', async () => {
+    onTestFailed(() => console.error(cluster.log()));
+    await wholeAgain();
+    cut(1, [2, 3], 'drop');
+    await at(1).kvd.put('wishes', 'tea', { w: 1, r: 1 });
+    await at(2).kvd.put('wishes', 'books');
+    await expect.poll(() => reachableFrom(1)).toEqual([nameOf(1)]);
+    await expect.poll(() => reachableFrom(2)).toEqual([nameOf(2), nameOf(3)]);
+    for (const number of [1, 2]) {
+      const { output } = await cluster.kvctl(number, 'status');
+      expect(output).toContain(`${nameOf(3 - number)} is running, but cannot be reached from here`);
+      expect(output).not.toMatch(/\bstart\b/);
+    }
+    cluster.proxy.heal();
+    await everywhere('wishes', ['books', 'tea']);
+    const { output } = await cluster.kvctl(3, 'status');
+    expect(output).toContain('in database 0, 1 key has unresolved siblings');
+    expect(output).not.toContain('all is well');
+    expect(JSON.parse((await cluster.kvctl(3, 'conflicts', '--json')).output)).toMatchObject({ key: 'wishes' });
+    await at(3).set('wishes', 'books, tea');
+    await everywhere('wishes', ['books, tea']);
+    expect((await cluster.kvctl(3, 'status')).output).not.toContain('siblings');
+  });
+
   test('what both sides of a cut have counted adds up', async () => {
     onTestFailed(() => console.error(cluster.log()));
     await wholeAgain();

@@ -106,8 +106,9 @@ async function useChangedPaths(cluster, tag) {
 
 test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no request fails', async () => {
   const started = await startCluster(RELEASE_BEFORE, ['--consistent-databases', '1']);
-  const { cluster } = started;
+  const { cluster, say } = started;
   await cluster.until(1, 'database', 'set', '2', '--consistent', '--shards', '4');
+  for (const value of ['a', 'b']) await say(1, `KVD.PUT siblings ${value}`);
   const rolling = await RollingRestart.start(cluster, [0, 1, 2]);
   const versions = [];
   cluster.installation = fromSources;
@@ -116,6 +117,9 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
     const { members } = JSON.parse((await cluster.kvctl(1, 'status', '--json')).output);
     versions.push(members.map(({ version }) => version).join(' '));
     if (versions.length === 1) await useChangedPaths(cluster, 'mixed');
+    if (versions.length === 1)
+      for (const line of ['SCAN 0 TYPE siblings', 'MOVE siblings 3'])
+        expect(String(await say(1, line).catch(String))).toContain('runs an older release');
     for (let i = 0; i < sized({ full: 9, short: 3 }); i++)
       await useFeatures(
         started,
@@ -125,6 +129,10 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
   });
   await rolling.finish();
   expect(versions).toEqual(['0.7.0 0.6.0 0.6.0', '0.7.0 0.7.0 0.6.0', '0.7.0 0.7.0 0.7.0']);
+  for (const node of [1, 2, 3]) {
+    await expect.poll(async () => String(await say(node, 'INFO kvd'))).toMatch(/^conflicts:[1-9]/m);
+    expect((await cluster.kvctl(node, 'conflicts', 'sib*')).output).toMatch(/^2 +the latest +siblings$/m);
+  }
   const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
   expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
 });

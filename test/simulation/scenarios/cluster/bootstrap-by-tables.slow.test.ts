@@ -5,6 +5,7 @@
 import { decodeRecordContext, FAMILY, LOCAL_SLOT } from '@kvd/replication';
 import { expect, onTestFinished, test } from 'vitest';
 import { BootstrapTables } from '../../../../packages/node/src/always-writable/maintenance/bootstrap/table-transfer.ts';
+import { conflictsAreIndexed } from '../../final/conflicts.ts';
 import { leavesAreSums } from '../../final/replicas.ts';
 import { records } from '../../observers/store-tap.ts';
 import { textOf } from '../../workloads/kind.ts';
@@ -135,6 +136,19 @@ test('a wiped node gets a part of its records from each other owner, in tables',
   expect(scenario.counter(receiver, 'replica_merges')).toBe(0);
   expect(receiver.node.services.stats().transfer.bytes).toBeGreaterThan(10_000);
   await scenario.verify();
+});
+
+test('a node that is rebuilt from tables has its conflicts in its index', async () => {
+  const scenario = await Bootstrap.start(5);
+  for (let i = 0; i < 40; i++)
+    for (const value of ['a', 'b']) await scenario.send(scenario.machine(0), 'KVD.PUT', `${keyOf(i)}:both`, value);
+  await scenario.wait(1000);
+  await scenario.wipe();
+  await scenario.settle();
+  const { receiver } = scenario;
+  expect(scenario.ingested).toBeGreaterThan(0);
+  conflictsAreIndexed({ machines: [{ machine: receiver, records: records(receiver.engine) }] });
+  expect(JSON.parse(textOf(await scenario.send(receiver, 'KVD.STATS'))).conflicts).toBe(40);
 });
 
 test('an ingested table hides no write that has overtaken it', async () => {
