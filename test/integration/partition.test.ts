@@ -6,9 +6,11 @@
  * everywhere; and plain SET and GET behave as those of Redis then. The first cut loses everything in silence, as a dead switch
  * does; the second resets connections, as a firewall does.
  */
+import { connect, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
 import { bucket, kvdClient, kvdModule } from '@kvd/client';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { NODE_HOST, nameOf, ProxiedCluster } from './support/proxied-cluster.ts';
 
 describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () => {
@@ -96,6 +98,8 @@ describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () 
     await at(2).kvd.put('wishes', 'books');
     await expect.poll(() => reachableFrom(1)).toEqual([nameOf(1)]);
     await expect.poll(() => reachableFrom(2)).toEqual([nameOf(2), nameOf(3)]);
+    expect((await cluster.kvctl(2, 'status')).output).toContain('if n1 is still running, check the network to it');
+    for (const number of cluster.numbers) exposeClientPort(cluster.portOf(number));
     for (const number of [1, 2]) {
       const { output } = await cluster.kvctl(number, 'status');
       expect(output).toContain(`${nameOf(3 - number)} is running, but cannot be reached from here`);
@@ -155,6 +159,13 @@ describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () 
     cluster.proxy.heal();
     for (const { key, value } of written.slice(0, 10)) await everywhere(key, [value]);
   });
+
+  /** Lets kvctl reach a node at the address that the ring has for it. The proxy forwards only the peer ports. */
+  function exposeClientPort(port: number): void {
+    const server = createServer((socket) => pipeline(socket, connect(port, NODE_HOST), socket, () => {}));
+    server.listen(port, '127.0.0.1');
+    onTestFinished(() => void server.close());
+  }
 
   function at(number: number) {
     return clients[number - 1] as ReturnType<typeof clientOf>;

@@ -85,8 +85,8 @@ export async function runningApart(
     const { host, port } = cores[0] as MemberStatus;
     using connection = await connect({ ...target, host, port, timeoutMs });
     const seen = await membersOf(connection);
-    const isAtAddress = (member: MemberStatus): boolean => member.host === host && member.port === port;
-    if (!seen.some((member) => member.isSelf && isAtAddress(member))) return [];
+    const self = seen.find(({ isSelf }) => isSelf)?.id;
+    if (!cores.some(({ id }) => id === self)) return [];
     return cores.flatMap(({ id }) => (seen.some((member) => member.id === id && member.reachable) ? id : []));
   };
   const nodes = Map.groupBy(away, ({ host, port }) => formatAddress(host, port));
