@@ -1,6 +1,7 @@
 /** A rolling upgrade from an earlier commit to these sources. It needs the git history. */
 import { buildDumpPayload } from '@kvd/node/rdb';
 import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -106,9 +107,8 @@ async function useChangedPaths(cluster, tag) {
 
 test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no request fails', async () => {
   const started = await startCluster(RELEASE_BEFORE, ['--consistent-databases', '1']);
-  const { cluster, say } = started;
+  const { cluster } = started;
   await cluster.until(1, 'database', 'set', '2', '--consistent', '--shards', '4');
-  for (const value of ['a', 'b']) await say(1, `KVD.PUT siblings ${value}`);
   const rolling = await RollingRestart.start(cluster, [0, 1, 2]);
   const versions = [];
   cluster.installation = fromSources;
@@ -117,9 +117,6 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
     const { members } = JSON.parse((await cluster.kvctl(1, 'status', '--json')).output);
     versions.push(members.map(({ version }) => version).join(' '));
     if (versions.length === 1) await useChangedPaths(cluster, 'mixed');
-    if (versions.length === 1)
-      for (const line of ['SCAN 0 TYPE siblings', 'MOVE siblings 3'])
-        expect(String(await say(1, line).catch(String))).toContain('runs an older release');
     for (let i = 0; i < sized({ full: 9, short: 3 }); i++)
       await useFeatures(
         started,
@@ -129,10 +126,29 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
   });
   await rolling.finish();
   expect(versions).toEqual(['0.7.0 0.6.0 0.6.0', '0.7.0 0.7.0 0.6.0', '0.7.0 0.7.0 0.7.0']);
-  for (const node of [1, 2, 3]) {
-    await expect.poll(async () => String(await say(node, 'INFO kvd'))).toMatch(/^conflicts:[1-9]/m);
-    expect((await cluster.kvctl(node, 'conflicts', 'sib*')).output).toMatch(/^2 +the latest +siblings$/m);
-  }
   const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
   expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
+});
+
+test.runIf(hasHistory)('conflicts from the release before are found, in its directories and its tables', async () => {
+  const { cluster, say } = await startCluster(RELEASE_BEFORE);
+  await cluster.until(1, 'status');
+  const channel = await connectTo(cluster.portOf(1));
+  // The large values fill the pages of a rebuild, so that they are ingested as tables.
+  const puts = Array.from({ length: 100 }, (_, i) => ['KVD.WITH', 'W', '3', 'KVD.PUT', `cart:${i}`]);
+  for (const _ of [1, 2])
+    await Promise.all(puts.map((put) => channel.send([...put, randomBytes(3000).toString('base64')])));
+  channel.close();
+  cluster.installation = fromSources;
+  for (const node of [1, 2, 3]) {
+    await cluster.kill(node, 'SIGTERM');
+    if (node === 1) cluster.loseDisk(node);
+    await cluster.startNode(node);
+    await cluster.until(node, 'status');
+    await expect.poll(async () => String(await say(node, 'INFO kvd'))).toMatch(/^conflicts:100\r/m);
+    for (const line of node === 1 ? ['SCAN 0 TYPE siblings', 'MOVE cart:1 3'] : [])
+      expect(String(await say(node, line).catch(String))).toContain('runs an older release');
+  }
+  expect(String(await say(1, 'KVD.STATS CONFLICTS'))).toBe('{"0":100}');
+  expect((await cluster.kvctl(2, 'conflicts', 'cart:7')).output).toMatch(/^2 +the latest +cart:7$/m);
 });
