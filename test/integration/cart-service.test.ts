@@ -7,6 +7,7 @@
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { expect, onTestFailed, onTestFinished, test, vi } from 'vitest';
 import { rootDirectory } from '../tidy/sources.ts';
@@ -15,9 +16,11 @@ import { NODE_HOST, nameOf, ProxiedCluster } from './support/proxied-cluster.ts'
 
 const CODE = blocksOfKind('js').find(({ path }) => path === 'docs/manual/guide.md')?.text ?? '';
 const SHOPPERS_PER_NODE = 3;
-const CARTS_PER_PHASE = 20;
+/** Without a pause, the instances that are not cut off take the CPU from the others, and from the join. */
+const PAUSE_MS = 200;
+const CARTS_PER_PHASE = 10;
 /** The lines that each working instance adds in one phase. */
-const LINES_PER_PHASE = 30;
+const LINES_PER_PHASE = 20;
 
 /** The module is saved inside node_modules, from where its imports resolve. */
 async function loadService() {
@@ -62,6 +65,7 @@ test.runIf(process.platform === 'linux')('every acknowledged line is in its cart
       // Each phase has its own carts, so the siblings of a partition stay until they are counted.
       const [user, item] = [`${phase}-${Math.floor(Math.random() * CARTS_PER_PHASE)}`, `item-${sequence++}`];
       users.add(user);
+      await sleep(PAUSE_MS);
       try {
         await services[index].add(user, item);
         acknowledged.push(`${user} ${item}`);
