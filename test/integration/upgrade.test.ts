@@ -134,10 +134,10 @@ test.runIf(hasHistory)('conflicts from the release before are found, in its dire
   const { cluster, say } = await startCluster(RELEASE_BEFORE);
   await cluster.until(1, 'status');
   const channel = await connectTo(cluster.portOf(1));
-  // The large values fill the pages of a rebuild, so that they are ingested as tables.
-  const puts = Array.from({ length: 100 }, (_, i) => ['KVD.WITH', 'W', '3', 'KVD.PUT', `cart:${i}`]);
+  // Large values in one slot fill the pages of a rebuild, so that these are ingested as tables.
+  const puts = Array.from({ length: 100 }, (_, i) => ['KVD.WITH', 'W', '3', 'KVD.PUT', `{cart}:${i}`]);
   for (const _ of [1, 2])
-    await Promise.all(puts.map((put) => channel.send([...put, randomBytes(3000).toString('base64')])));
+    await Promise.all(puts.map((put) => channel.send([...put, randomBytes(12_000).toString('base64')])));
   channel.close();
   cluster.installation = fromSources;
   for (const node of [1, 2, 3]) {
@@ -146,9 +146,9 @@ test.runIf(hasHistory)('conflicts from the release before are found, in its dire
     await cluster.startNode(node);
     await cluster.until(node, 'status');
     await expect.poll(async () => String(await say(node, 'INFO kvd'))).toMatch(/^conflicts:100\r/m);
-    for (const line of node === 1 ? ['SCAN 0 TYPE siblings', 'MOVE cart:1 3'] : [])
+    for (const line of node === 1 ? ['SCAN 0 TYPE siblings', 'MOVE {cart}:1 3'] : [])
       expect(String(await say(node, line).catch(String))).toContain('runs an older release');
   }
   expect(String(await say(1, 'KVD.STATS CONFLICTS'))).toBe('{"0":100}');
-  expect((await cluster.kvctl(2, 'conflicts', 'cart:7')).output).toMatch(/^2 +the latest +cart:7$/m);
+  expect((await cluster.kvctl(2, 'conflicts', '{cart}:7')).output).toMatch(/^2 +the latest +\{cart\}:7$/m);
 });
