@@ -161,6 +161,7 @@ test('a directory without the index finds its conflicts, and lists them meanwhil
 test.each([
   ['RENAME o{1}a o{1}b', 'o{1}b', 0],
   ['RENAMENX o{1}a o{1}b', 'o{1}b', 0],
+  ['KVD.WITH REQUEST r1 RENAME o{1}a o{1}b', 'o{1}b', 0],
   ['COPY o{1}a o{1}b', 'o{1}b', 0],
   ['SET o{1}b old; MULTI; COPY o{1}a o{1}b REPLACE; EXEC', 'o{1}b', 0],
   ['MULTI; RENAME o{1}a o{1}c; RENAME o{1}c o{1}b; EXEC', 'o{1}b', 0],
