@@ -65,16 +65,18 @@ export function createKvctlProgram(terminal: Terminal, environment: Environment 
 }
 
 function addKeyCommands({ add, run, terminal }: KvctlBuilder): void {
-  const get = add('get <key>', 'print the value of a key', [
+  const get = add('get <keys...>', 'print the values of keys', [
     'kvctl get greeting',
+    'kvctl get user:1 user:2 --r 3      # a line for each key, read from three replicas',
     'kvctl get greeting --siblings      # every value that no other has replaced, and the context',
     'kvctl -p 7380 get greeting --local # what this one node holds',
     'kvctl get logo --raw > logo.png    # the bytes alone',
   ])
     .option('--local', "read only this node's replica")
+    .option('--r <number>', 'replicas that must answer (default: as the keyspace says)')
     .addOption(new Option('--raw', 'print only the bytes of the value, without a newline').conflicts('siblings'))
     .option('--siblings', 'all values of the key, and their context');
-  get.action((key: string) => run(get, (context, flags) => runGet(context, key, flags)));
+  get.action((keys: readonly string[]) => run(get, (context, flags) => runGet(context, keys, flags)));
 
   const put = add('put <key> [value]', 'write a value', [
     'kvctl put greeting hello',
@@ -94,11 +96,16 @@ function addKeyCommands({ add, run, terminal }: KvctlBuilder): void {
     await run(put, (context, flags) => runPut(context, { key, value }, flags));
   });
 
-  const del = add('del <key>', 'delete a key', ['kvctl del greeting', 'kvctl del cart --context "$TOKEN"']).option(
-    '--context <token>',
-    'delete only the values that were read with this context token',
-  );
-  del.action((key: string) => run(del, (context, flags) => runDel(context, key, flags)));
+  const del = add('del [keys...]', 'delete keys', [
+    'kvctl del greeting',
+    'kvctl del user:1 user:2',
+    "kvctl del --match 'session:*'  # counts the keys, and asks",
+    'kvctl del cart --context "$TOKEN"',
+  ])
+    .option('--match <pattern>', 'delete the keys that match this pattern, as in SCAN')
+    .option('--yes', 'with --match: do not ask')
+    .option('--context <token>', 'delete only the values that were read with this context token');
+  del.action((keys: readonly string[]) => run(del, (context, flags) => runDel(context, keys, flags)));
 }
 
 /** Adds the commands that show where a key is and what was done for it. */

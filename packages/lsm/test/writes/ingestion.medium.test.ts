@@ -65,6 +65,16 @@ it('a read, a walk and a compaction agree after two ingestions at once, with a w
   expect(wrong).toEqual([]);
 });
 
+it('an open range delete removes an earlier write that an ingestion holds back', async () => {
+  for (let later = 0; later < 24; later++) {
+    const machine = new Machine();
+    await using engine = await machine.open();
+    const write = () => Promise.all([engine.put('z', 'v'), engine.deleteRange({ gte: 'm' })]);
+    await Promise.all([engine.ingest([tableOf(machine, 'a')]), turns(later).then(write)]);
+    expect(engine.getSync('z'), `after ${later} turns`).toBeUndefined();
+  }
+});
+
 const key = (i: number) => Buffer.from(`k${String(i).padStart(4, '0')}`);
 
 it('writes go on while an ingestion waits for the compaction that runs (they waited for it, too)', async () => {

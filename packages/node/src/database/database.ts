@@ -14,7 +14,6 @@ import type { KeyspaceSettings, Membership, NodeResources } from './collaborator
 import type { CommandTraits } from './command-traits.ts';
 import type { Caches } from './eviction/cache.ts';
 import type { DatabaseStatus } from './node-stats.ts';
-import type { NamedRequest } from './request-ids.ts';
 
 /** The one interface through which commands reach a database, and the values that pass through it. */
 
@@ -166,6 +165,16 @@ export interface CommandTable {
    * that cannot be run.
    */
   chain(args: Command): readonly (readonly [FoundSpec, Command])[];
+}
+
+/** A client's write that must take effect once. */
+export interface NamedRequest {
+  /** The 16-byte hash of the client's id. */
+  readonly token: Uint8Array;
+  /** Tells a retry from another command with the same id. */
+  readonly checksum: Buffer;
+  /** Set for a blocking command: its first key. All its attempts share one request key, whichever keys they try. */
+  readonly waitsOn?: Buffer;
 }
 
 /** One invocation of a command: its arguments, the client's session, and the function that sends the reply. */

@@ -8,22 +8,12 @@ import { requestKeyOf } from '../key-formats/request-keys.ts';
 import type { Feature } from '../peers/member-versions.ts';
 import { errorIn } from '../resources/error-reply.ts';
 import { sha256 } from '../runtime/node-mac.ts';
-import type { Call } from './database.ts';
+import type { Call, NamedRequest } from './database.ts';
 import { ONCE } from './executor/request-record.ts';
 
 const REQUEST_IDS: Feature = { name: 'request ids', version: 9 };
 const CHECKSUM_BYTES = 8;
 const [ALWAYS, UNLESS_EMPTY] = [Buffer.alloc(0), Buffer.from('unless-empty')];
-
-/** A client's write that must take effect once. */
-export interface NamedRequest {
-  /** The 16-byte hash of the client's id. */
-  readonly token: Uint8Array;
-  /** Tells a retry from another command with the same id. */
-  readonly checksum: Buffer;
-  /** Set for a blocking command: its first key. All its attempts share one request key, whichever keys they try. */
-  readonly waitsOn?: Buffer;
-}
 
 export function namedRequest(token: Uint8Array, commands: Iterable<Command>): NamedRequest {
   const digest = sha256();

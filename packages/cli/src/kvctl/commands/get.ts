@@ -14,12 +14,7 @@ import { jsonReply, replyText } from './explain.ts';
 const QUORUM_MAX = 255;
 
 /** `kvctl get KEY… [--local] [--r N] [--siblings] [--raw]`. The exit code is that of the first key that is not shown. */
-export async function runGet(
-  context: CommandContext,
-  typed: string | readonly string[],
-  flags: Flags,
-): Promise<number> {
-  const keys = [typed].flat();
+export async function runGet(context: CommandContext, keys: readonly string[], flags: Flags): Promise<number> {
   if (flags['raw'] === true && (context.json || keys.length > 1)) {
     const other = context.json ? '--json' : 'all keys but one';
     throw new CliError('CLI_BAD_USAGE', `--raw prints only the bytes; leave out --raw or ${other}`);

@@ -49,13 +49,9 @@ export async function runPut(command: CommandContext, { key, value }: KeyValue, 
  * `kvctl del KEY…` and `kvctl del --match PATTERN`: DEL. With `--context` it is KVD.DEL, which deletes what the token's
  * reader has seen.
  */
-export async function runDel(
-  command: CommandContext,
-  typed: string | readonly string[],
-  flags: Flags,
-): Promise<number> {
+export async function runDel(command: CommandContext, typed: readonly string[], flags: Flags): Promise<number> {
   const { connection } = command;
-  const keys = [...new Set([typed].flat())];
+  const keys = [...new Set(typed)];
   const [key] = keys;
   if ((key === undefined) === (flags['match'] === undefined))
     throw new CliError('CLI_BAD_USAGE', 'name either keys or --match PATTERN');

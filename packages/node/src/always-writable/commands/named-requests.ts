@@ -8,8 +8,8 @@
 import type { RespValue } from '@kvd/redis';
 import { commonSlot } from '../../cluster/databases/database-layout.ts';
 import { keysOf, runsOnKeys } from '../../database/command-traits.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
-import { cannotHaveId, type NamedRequest, whyNoIdsYet } from '../../database/request-ids.ts';
+import { type Call, type CommandSpec, derivedCall, type NamedRequest } from '../../database/database.ts';
+import { cannotHaveId, whyNoIdsYet } from '../../database/request-ids.ts';
 import { type ErrorReply, isOverLimit } from '../../resources/error-reply.ts';
 import { GROUP_KEYS_MAX } from './across-slots/by-slot.ts';
 import { runOneThere } from './at-coordinator.ts';

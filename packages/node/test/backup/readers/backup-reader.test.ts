@@ -22,6 +22,11 @@ beforeAll(async () => {
     node.settle();
   };
   for (let i = 0; i < STRINGS; i++) run('SET', `k${i}`, 'v');
+  for (const value of ['10', '20'])
+    node.coordinate('counter', undefined, {
+      operation: { type: 'put', value: Buffer.from(value), supersedes: 'nothing' },
+    });
+  run('INCR', 'counter');
   run('SADD', 'set', ...MEMBERS);
   run('SET', loadingMarkerOf(Buffer.from('set')), 'set');
   const cursor = node.engine.cursor();
@@ -37,6 +42,11 @@ test('incomplete keys are found without a visit to every slot', () => {
   const seek = vi.spyOn(cursorPrototype, 'seek');
   expect([...reader.incompleteKeys()]).toEqual([{ database: 0, key: Buffer.from('set') }]);
   expect(seek.mock.calls.length).toBeLessThan(STRINGS / 4);
+});
+
+test('a counter keeps the sums of all its concurrent values', () => {
+  const [counter] = reader.keys({ prefixes: [Buffer.from('counter')], database: 0 });
+  expect([...counter.elements(), ...counter.laterSiblings].map(({ value }) => String(value))).toEqual(['11', '21']);
 });
 
 test('a large collection is read without a visit to every slot', () => {

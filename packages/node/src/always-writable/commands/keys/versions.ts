@@ -35,9 +35,14 @@ import {
 } from '@kvd/replication';
 import { isString, REQUEST_ID_BYTES } from '@kvd/replication/internal';
 import { keyProblem } from '../../../database/argument-checks.ts';
-import { type Call, derivedCall, type Handler, type DatabaseServices } from '../../../database/database.ts';
+import {
+  type Call,
+  derivedCall,
+  type Handler,
+  type DatabaseServices,
+  type NamedRequest,
+} from '../../../database/database.ts';
 import { noteLookup } from '../../../database/eviction/cache-use.ts';
-import type { NamedRequest } from '../../../database/request-ids.ts';
 import { DELETE_HELD } from '../../replica/transactions/touched-record.ts';
 import { NO_COPY } from '../failures.ts';
 import { operate, readRecord, sizeProblem, withConsistency } from '../key-requests.ts';
