@@ -127,11 +127,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     gauge('kvd_warming_up', 'Whether the node is warming up.', node.health.startsWith('WARMING') ? 1 : 0),
     family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
     gauge('kvd_keys', 'Keys of which this node holds a replica.', keys?.() ?? 0),
-    gauge(
-      'kvd_conflicts',
-      'Keys with unresolved siblings, of which this node holds a replica.',
-      conflicts?.() ?? 0,
-    ),
+    gauge('kvd_conflicts', 'Keys with unresolved siblings, of which this node holds a replica.', conflicts?.() ?? 0),
     gauge('kvd_memory_max_bytes', 'The setting max-memory-bytes.', memoryMaxBytes),
     ...(cpu === undefined ? [] : [gauge('kvd_cpu_limit_cores', 'Cores that this process may use.', cpu.limitCores())]),
     gauge(
