@@ -7,7 +7,7 @@
  * fail with LSM_DURABILITY_LOST.
  */
 import { Buffer } from 'node:buffer';
-import { bytesOf, type Data, keyBytesOf, withOwnBounds } from './arguments.ts';
+import { bytesOf, type Data, KEY_BYTES_MAX, keyBytesOf, withOwnBounds } from './arguments.ts';
 import { Cursor, type RangeOptions, sequenceOf } from './reads/cursor.ts';
 import { halfOpen, type KeyBounds } from './reads/key-range.ts';
 import { type EngineDependencies, type EngineParts, openParts } from './engine-parts.ts';
@@ -333,6 +333,11 @@ export class Engine implements AsyncDisposable {
     const { gte = EMPTY, lt } = halfOpen(range);
     const batch = this.#batch.clear();
     if (lt !== undefined) return gte.compare(lt) < 0 ? batch.deleteRange(gte, lt) : batch;
+    if (this.#parts.patientWrites.waiting > 0) {
+      // A cursor does not see a write that is held back, which may have any key.
+      const largest = Buffer.alloc(KEY_BYTES_MAX, 0xff);
+      return batch.deleteRange(gte, largest).delete(largest);
+    }
     using cursor = this.cursor({ gte, reverse: true, fillCache: false });
     return cursor.next() ? batch.deleteRange(gte, cursor.key).delete(cursor.key) : batch;
   }

@@ -22,6 +22,7 @@ import {
   siblings,
   slotOfAddress,
   typeOfValue,
+  valuesToCopy,
   winner,
   withoutFirstRuns,
 } from '@kvd/replication';
@@ -132,7 +133,11 @@ export class ReplicatedKeys {
 
   /** `won` is undefined if the latest sibling has expired or is a delete. KVD.GET still returns the others then. */
   #stringOf(header: DottedRecord, won: LiveValue | undefined): Content | undefined {
-    const losers = isCounter(header) ? [] : siblings(header, this.#timeMs).filter((each) => isLoser(each, won));
+    // The siblings of a counter are sums, and may all have the time and the checksum of its latest increment.
+    const losers =
+      isCounter(header) && won !== undefined
+        ? (valuesToCopy(header, this.#timeMs)?.slice(0, -1) ?? [])
+        : siblings(header, this.#timeMs).filter((each) => isLoser(each, won));
     if (won === undefined && losers.length === 0) return undefined;
     const [oldest, ...laterSiblings] = [
       ...losers.sort((a, b) => a.hybridTime - b.hybridTime).map((each) => elementOf(NOTHING, each)),
