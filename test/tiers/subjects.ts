@@ -6,7 +6,7 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
   [/^packages\/lsm\//, /^packages\/(lsm|level)\/|lost-writes|cold-ranges|mutants\/caught/],
   [/^packages\/level\//, /^packages\/level\//],
   [/^packages\/ring\//, /^packages\/ring\/|ring-changes|many-members|datacenters/],
-  [/^packages\/client\//, /client-module/],
+  [/^packages\/client\//, /client-module|cart-service/],
   [/^packages\/embedded\/|node-controls|embedding/, /embedded/],
 
   [

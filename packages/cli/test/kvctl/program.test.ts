@@ -307,8 +307,8 @@ test('wrong usage says what is wrong and where the help is, in one line', async 
   await runProgram(createKvctlProgram(terminal), ['bench', 'get', '--nosuch'], terminal);
   expect(terminal.errors).toEqual([
     `kvctl: unknown command 'gett' (Did you mean get?); "kvctl --help" shows the usage`,
-    `kvctl: missing required argument 'key'; "kvctl get --help" shows the usage`,
-    `kvctl: missing required argument 'key'; "kvctl get --help" shows the usage`,
+    `kvctl: missing required argument 'keys'; "kvctl get --help" shows the usage`,
+    `kvctl: missing required argument 'keys'; "kvctl get --help" shows the usage`,
     `kvctl: unknown command 'cluser' (Did you mean cluster?); "kvctl --help" shows the usage`,
     `kvctl: unknown option '--nosuch'; "kvctl bench --help" shows the usage`,
   ]);
@@ -354,7 +354,13 @@ test('a limit that ends while the client still connects leaves no connection ope
 });
 
 test('wrong usage is refused with exit code 2 before any connection', async () => {
-  for (const args of [['get'], ['gte', 'k'], ['get', 'k', '--lokal'], ['get', 'k', 'more'], ['-p', '0', 'get', 'k']]) {
+  for (const args of [
+    ['get'],
+    ['gte', 'k'],
+    ['get', 'k', '--lokal'],
+    ['put', 'k', 'v', 'more'],
+    ['-p', '0', 'get', 'k'],
+  ]) {
     const terminal = new FakeTerminal();
     expect(await runProgram(createKvctlProgram(terminal), args, terminal)).toBe(2);
     expect(terminal.errors[0]).toMatch(/^kvctl: /);

@@ -98,3 +98,6 @@ export function withoutOwnDatabase(args: Command, selected: number): Command {
   if (targetOf(args) !== selected) return args;
   return [...args.slice(0, 3), ...(readCopyOptions(args).replaces ? [REPLACE] : [])];
 }
+
+/** `SCAN … TYPE siblings` lists the keys with a conflict. */
+export const CONFLICTS_TYPE = 'siblings';

@@ -1,5 +1,5 @@
 import { checkedPattern, Glob, LongRead, OK, Refused, type Run, readScanOptions } from '@kvd/redis';
-import { checkFlushOptions } from '../../database/argument-checks.ts';
+import { CONFLICTS_TYPE, checkFlushOptions } from '../../database/argument-checks.ts';
 import type { Runnable } from '../../database/executor/executor.ts';
 import { removeAllExpired } from '../store/expiry.ts';
 import type { PagedStore } from '../store/paged-store.ts';
@@ -11,6 +11,7 @@ const KEYS_PER_DRAW = 16;
 const scan: Run<PagedStore> = (store, args) => {
   const cursor = cursorOf(args[1]);
   const { count, match, type } = readScanOptions(args, 'keys');
+  if (type === CONFLICTS_TYPE) return ['0', []];
   const [next, keys] = store.scan(cursor, Math.min(count, SCAN_COUNT_MAX), match);
   return [String(next), type === undefined ? keys : keys.filter((key) => store.typeOf(key) === type)];
 };

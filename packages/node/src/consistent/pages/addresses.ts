@@ -116,6 +116,9 @@ export function familyIn(generation: number, address: Binary): string | undefine
   return numberAt(address, 1) === generation ? address[FAMILY_AT] : undefined;
 }
 
+/** No shorter address is that of a request key. */
+export const REQUEST_ADDRESS_BYTES_MIN: number = REST_AT + REQUEST_KEY_BYTES_MIN;
+
 /** Whether an address in the family `k` is that of a request key. */
 export function isOfRequest(address: Binary): boolean {
   return numberAt(address, NUMBER_AT) === REQUEST_HASH;

@@ -4,7 +4,6 @@
  */
 import { isCollectionType, type Rest, type ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
-import { REQUEST_KEY_BYTES_MIN } from '../../key-formats/request-keys.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import type { Cause, ChangeList } from '../history/change-list.ts';
 import {
@@ -17,6 +16,7 @@ import {
   pageAddress,
   splitAddress,
   isOfRequest,
+  REQUEST_ADDRESS_BYTES_MIN,
   REQUEST_HASH,
 } from './addresses.ts';
 import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
@@ -319,7 +319,7 @@ export class KeyTable {
     if (isEmptied(record)) this.replace(address, (record = undefined));
     const dueMs = record === undefined ? Infinity : this.dueMs(address, record);
     if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
-    if (address.length > REQUEST_KEY_BYTES_MIN && isOfRequest(address)) return;
+    if (address.length >= REQUEST_ADDRESS_BYTES_MIN && isOfRequest(address)) return;
     if (record !== undefined || before.existed) this.changed?.add(address);
     const expiring = Number(record?.deadlineMs !== undefined) - Number(before.hadDeadline);
     if (expiring !== 0) this.#editHeader().expiringCount += expiring;

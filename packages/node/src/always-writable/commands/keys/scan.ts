@@ -1,4 +1,5 @@
 /** SCAN KEYS DBSIZE RANDOMKEY: commands on all keys of the cluster, wherever they are. */
+import { CONFLICTS_TYPE } from '../../../database/argument-checks.ts';
 import { Buffer } from 'node:buffer';
 import { checkedPattern, failure, Glob, type RespValue, readScanOptions, type ScanOptions } from '@kvd/redis';
 import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
@@ -24,8 +25,6 @@ const PAGE_MAX = 250;
 const PAGES_MAX = 64;
 const KEYS_PER_DRAW = 32;
 const MARKERS_PER_PAGE = 64;
-/** `SCAN … TYPE siblings` lists the keys with a conflict. */
-const CONFLICTS_TYPE = 'siblings';
 
 type Found = (keys: readonly Buffer[]) => void;
 
