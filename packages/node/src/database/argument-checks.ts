@@ -10,6 +10,7 @@ import {
   spells,
   unlessRefused,
   valueTooLarge,
+  TooMuch,
 } from '@kvd/redis';
 import { isConsistent } from '../cluster/databases/database-layout.ts';
 import { isRequestKey, REQUEST_KEY_BYTES_MIN } from '../key-formats/request-keys.ts';
@@ -17,20 +18,30 @@ import { overLimit } from '../resources/error-reply.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
 import { MANY_ARGUMENTS } from '../settings/client-limits.ts';
 import { KEY_BYTES_MAX } from '../settings/config.ts';
-import type { Call } from './database.ts';
+import { keysOf } from './command-traits.ts';
+import type { Call, CommandSpec } from './database.ts';
 import { internalSpec, unwrapped } from './executor/internal-commands.ts';
 
 /** Checks of a command's arguments that apply in both kinds of database, and also within scripts. */
 
-const RESERVED_KEY = failure(
-  'ERR kvd: names that end with :kvd:request: and 36 more bytes are reserved; use another name',
-);
+const RESERVED_NAME = 'ERR kvd: names that end with :kvd:request: and 36 more bytes are reserved; use another name';
+const RESERVED_KEY = failure(RESERVED_NAME);
+const COLON = 0x3a;
 
 /** Why the key is invalid; `undefined` if it is valid. */
 export function keyProblem(key: Buffer): RespValue | undefined {
   if (key.length < REQUEST_KEY_BYTES_MIN) return undefined;
   if (key.length > KEY_BYTES_MAX) return keyTooLarge(key.length, KEY_BYTES_MAX);
   return isRequestKey(key) ? RESERVED_KEY : undefined;
+}
+
+/** Throws TooMuch if the command names a request key. Only a suspect argument makes it look for the keys. */
+export function checkReservedKeys(spec: CommandSpec, args: Command): void {
+  for (let i = 1; i < args.length; i++) {
+    const arg = args[i] as Buffer;
+    const isSuspect = arg.length >= REQUEST_KEY_BYTES_MIN && arg[arg.length - REQUEST_KEY_BYTES_MIN] === COLON;
+    if (isSuspect && isRequestKey(arg) && keysOf(spec, args).includes(arg)) throw new TooMuch(RESERVED_NAME);
+  }
 }
 
 /** The error for too many arguments, or for one that is longer than a value may be. */

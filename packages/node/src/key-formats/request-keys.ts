@@ -1,6 +1,6 @@
 /**
  * A write with a request id stores its replies in a request key, in the same atomic write as its changes
- * (database/executor/request-records.ts). A request key is a companion of the write's first key (companion-keys.ts), with
+ * (database/executor/request-record.ts). A request key is a companion of the write's first key (companion-keys.ts), with
  * the hash of the id as its 32 hex digits.
  *
  * It is a string with a deadline, so it is replicated, repaired, moved and removed like any other. But it is no user's

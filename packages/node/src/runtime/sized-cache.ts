@@ -39,20 +39,18 @@ export class SizedCache<Value> {
   readonly #options: SizedCacheOptions<Value>;
   readonly #entries = new Map<string, Entry<Value>>();
   readonly #list: Entry<Value>[] = [];
-  #bytes = 0;
+  /** Negative while pinned entries exceed the limit. Only the cache changes it. */
+  freeBytes: number;
   #uses = 0;
   #sequence = 1;
 
   constructor(options: SizedCacheOptions<Value>) {
     this.#options = options;
+    this.freeBytes = options.bytesMax;
   }
 
   get size(): number {
     return this.#list.length;
-  }
-
-  get freeBytes(): number {
-    return this.#options.bytesMax - this.#bytes;
   }
 
   get names(): readonly string[] {
@@ -74,18 +72,18 @@ export class SizedCache<Value> {
       this.#list.push(entry);
     }
     const bytes = ENTRY_BYTES + name.length + valueBytes;
-    this.#bytes += bytes - entry.bytes;
+    this.freeBytes -= bytes - entry.bytes;
     entry.value = value;
     entry.bytes = bytes;
     entry.usedAt = ++this.#uses;
-    if (this.#bytes > this.#options.bytesMax) this.#evict();
+    if (this.freeBytes < 0) this.#evict();
   }
 
   delete(name: string): void {
     const entry = this.#entries.get(name);
     if (entry === undefined) return;
     this.#entries.delete(name);
-    this.#bytes -= entry.bytes;
+    this.freeBytes += entry.bytes;
     const last = this.#list.pop() as Entry<Value>;
     if (last === entry) return;
     last.index = entry.index;
@@ -99,13 +97,13 @@ export class SizedCache<Value> {
   clear(): void {
     this.#entries.clear();
     this.#list.length = 0;
-    this.#bytes = 0;
+    this.freeBytes = this.#options.bytesMax;
   }
 
   #evict(): void {
-    const { bytesMax, entriesMin = 1, samples = SAMPLES, usesKept = 1, isPinned, onEvicted } = this.#options;
+    const { entriesMin = 1, samples = SAMPLES, usesKept = 1, isPinned, onEvicted } = this.#options;
     // The number of tries is bounded, because all entries may be pinned.
-    for (let tries = 2 * this.size; tries > 0 && this.#bytes > bytesMax && this.size > entriesMin; tries--) {
+    for (let tries = 2 * this.size; tries > 0 && this.freeBytes < 0 && this.size > entriesMin; tries--) {
       let victim = this.#sample();
       for (let i = 1; i < samples; i++) {
         const other = this.#sample();

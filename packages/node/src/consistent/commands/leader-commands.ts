@@ -18,6 +18,7 @@ import { isReadOnly } from '../../database/command-traits.ts';
 import type { CommandSpec, ExecutorServices } from '../../database/database.ts';
 import type { CacheUse } from '../../database/eviction/cache-use.ts';
 import { Executor, type Runnable } from '../../database/executor/executor.ts';
+import { checkReservedKeys } from '../../database/argument-checks.ts';
 import { WATCH_AFTER, type Wrapper } from '../../database/executor/internal-commands.ts';
 import { countLookups, hasLookups } from '../../database/executor/key-lookups.ts';
 import { MessageLists } from '../../database/messages/message-lists.ts';
@@ -166,9 +167,13 @@ class LeaderExecutor extends Executor<PagedStore> {
     return 0;
   }
 
+  /** Nothing is needed, because the earlier run is committed. */
+  protected replicateAgain(): void {}
+
   protected prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined {
     const { store } = this;
     const execution = this.#execution;
+    checkReservedKeys(spec, args);
     if (store.role !== 'primary') checkRole(execution.database, store.role, spec);
     const closer = this.services.closers[execution.database];
     if (closer !== undefined && spec.flags.includes('write'))

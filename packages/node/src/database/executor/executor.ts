@@ -27,7 +27,7 @@ import { observerOf } from '../messages/command-events.ts';
 import { deferPublish, isPublish } from '../messages/publish.ts';
 import { runScript, type Surroundings } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped, type ScriptCall } from '../scripts/shipping.ts';
-import { ONCE_SPEC, specOf, type Wrapper, wrapperOf } from './internal-commands.ts';
+import { keysNamed, ONCE_SPEC, specOf, type Wrapper, wrapperOf } from './internal-commands.ts';
 import { ONCE, RequestRecord } from './request-record.ts';
 
 /** A store that counts its memory and work, and can leave the rest of a long command for later steps. */
@@ -97,6 +97,8 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   protected abstract finish(command: Command, first: RespValue): Generator<undefined, RespValue>;
   /** Adds a command's reply to the transaction's replies, and enforces the limit on their size. */
   protected abstract addReply(command: Command, reply: RespValue): void;
+  /** Called for each key of a request that has run before. That run may have reached fewer nodes than it asked for. */
+  protected abstract replicateAgain(key: Buffer): void;
   abstract publishLater(args: Command): void;
 
   /** Runs all commands without a pause. Throws TAKES_LONG if they should run in steps instead. */
@@ -110,7 +112,7 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
       this.request?.add(reply);
       this.addReply(command, reply);
     }
-    if (this.request !== undefined) this.#withRequest('save');
+    if (this.request !== undefined) this.#endRequest(this.request, commands);
   }
 
   protected *runInSteps(commands: List<Command>): Generator<undefined, void> {
@@ -128,12 +130,20 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
       this.addReply(command, reply);
       items += Math.max(1 + extraItemsOf(command), this.writtenRecords - writtenRecords);
     }
-    if (this.request !== undefined) this.#withRequest('save');
+    if (this.request !== undefined) this.#endRequest(this.request, commands);
+  }
+
+  #endRequest(request: RequestRecord, commands: List<Command>): void {
+    this.#withRequest((store) => {
+      if (!request.hasRun) return request.save(store);
+      for (const command of commands)
+        for (const key of keysNamed(this.services.commandTable, command)) this.replicateAgain(key);
+    });
   }
 
   /** Reads or writes the request key, as a command of its own. Any error ends the transaction without effect. */
-  #withRequest(action: 'load' | 'save'): RespValue {
-    const run = (store: Store): RespValue => (this.request as RequestRecord)[action](store) ?? null;
+  #withRequest(action: (store: Store) => void): RespValue {
+    const run = (store: Store): RespValue => action(store) ?? null;
     const error = errorOf(this.execute({ run }, [ONCE], ONCE_SPEC, false));
     if (error !== undefined) throw new TooMuch(error);
     return NO_REPLY;
@@ -147,7 +157,7 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
     if (spec === undefined) return this.services.commandTable.resolve(args).refusal as RespValue;
     if (spec === ONCE_SPEC) {
       this.request = new RequestRecord(args, this.protocol);
-      return this.#withRequest('load');
+      return this.#withRequest(this.request.load.bind(this.request));
     }
     if (isPublish(spec)) return deferPublish(args, this);
     if (spec.name === 'time') return timeReply(this.nowMs);

@@ -77,7 +77,7 @@ export class RequestRecord {
   /** Throws TooMuch if the replies are larger than a value may be. */
   save(store: Store): void {
     const replies = this.#replies;
-    if (this.#hasRun || (this.#skipsEmpty && isNothing(encoded(replies[0] as Uint8Array)))) return;
+    if (this.#skipsEmpty && isNothing(encoded(replies[0] as Uint8Array))) return;
     const value = fields.encode(STORED, { checksum: this.#checksum, protocol: this.#protocol, replies });
     if (value.length > store.valueBytesMax)
       throw new TooMuch(

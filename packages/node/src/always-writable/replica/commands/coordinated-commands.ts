@@ -135,6 +135,10 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
     return this.store.records.writtenRecords;
   }
 
+  protected replicateAgain(key: Buffer): void {
+    this.store.replicateAgain(key);
+  }
+
   protected prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined {
     const progress = wrapper?.progress;
     if (progress !== undefined) {

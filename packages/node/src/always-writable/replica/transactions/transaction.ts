@@ -102,6 +102,12 @@ export class Transaction extends TransactionScope {
     return bytes;
   }
 
+  /** Sends a string or a tombstone to the other owners even if it stays unchanged. Elements reach them as hints. */
+  replicateAgain(key: Uint8Array): void {
+    const touched = this.#touch(key);
+    touched.mustReplicate ||= touched.own.record !== undefined && !hasHeader(touched.own.record);
+  }
+
   /** Notes that a read of R replicas has found a live value with this encoded context. */
   noteSeenLive(key: Uint8Array, context: Uint8Array): void {
     this.#touch(key).seenLive = context;
