@@ -15,18 +15,49 @@ const [HOST, PORT] = ['127.0.0.1', 7379];
 const SETTLE_MS = 20_000;
 
 export async function startCluster(size: number, config: Partial<NodeConfig>): Promise<World> {
+  return (await startNodes(size, config)).world;
+}
+
+/** A member that keeps its directory across restarts. */
+export class Member {
+  readonly #world: World;
+  readonly #config: NodeConfig;
+  readonly #runtime: Runtime;
+  #node: KvdNode | undefined;
+
+  constructor(world: World, config: NodeConfig & { readonly id: string }) {
+    this.#world = world;
+    this.#config = config;
+    this.#runtime = runtimeOf(world, config.id);
+  }
+
+  get node(): KvdNode {
+    return this.#node as KvdNode;
+  }
+
+  start(): Promise<void> {
+    this.#node = new KvdNode(this.#config, this.#runtime);
+    return this.#node.start();
+  }
+
+  stop(): Promise<void> {
+    return this.#world.settle(this.node.stop());
+  }
+}
+
+export async function startNodes(
+  size: number,
+  config: Partial<NodeConfig>,
+): Promise<{ world: World; members: Member[] }> {
   const world = new World();
-  const members = Array.from({ length: size }, (_, i) => ({ id: `n${i}`, host: HOST, port: PORT + i }));
-  const initialMembers = members.map(({ id, host, port }) => `${id}=${host}:${port}`).join();
-  let started = 0;
-  const starts = members.map(async (member) => {
-    const settings = { ...member, initialMembers, dataDirectory: '/data', ...config };
-    await new KvdNode(settings, runtimeOf(world, member.id)).start();
-    started++;
-  });
-  await Promise.all([...starts, world.run(() => started === size)]);
+  const addresses = Array.from({ length: size }, (_, i) => ({ id: `n${i}`, host: HOST, port: PORT + i }));
+  const initialMembers = addresses.map(({ id, host, port }) => `${id}=${host}:${port}`).join();
+  const members = addresses.map(
+    (own) => new Member(world, { ...own, initialMembers, dataDirectory: '/data', ...config, id: own.id }),
+  );
+  await world.settle(Promise.all(members.map((member) => member.start())));
   await world.wait(SETTLE_MS);
-  return world;
+  return { world, members };
 }
 
 export function runtimeOf(world: World, id: string): Runtime {
@@ -70,9 +101,10 @@ export class Clients {
   /** Returns a client's next exchange, if it does not wait for the other clients. */
   #next: ((client: number) => Exchange | undefined) | undefined;
 
-  constructor(world: World) {
+  /** They connect to the first `nodes` nodes. */
+  constructor(world: World, nodes: number = NODES) {
     this.#world = world;
-    this.#connections = Array.from({ length: CLIENTS }, (_, i) => this.#connect(i));
+    this.#connections = Array.from({ length: CLIENTS }, (_, i) => this.#connect(i, PORT + (i % nodes)));
   }
 
   /**
@@ -115,8 +147,7 @@ export class Clients {
     }
   }
 
-  #connect(client: number) {
-    const port = PORT + (client % NODES);
+  #connect(client: number, port: number) {
     const received = new Bytes();
     let start = 0;
     const data = (chunk: Buffer): void => {

@@ -17,6 +17,7 @@ cursors, messages, syncs and logged bytes.
   --commands A,B  some of ${COMMANDS.join(',')}
                   Earlier commands warm up shared code, so compare only runs with the same list.
   --kinds A,B     the kinds of database: ${KINDS.join(',')}
+  --outage        count only the last three rows: a SET with all nodes up, with one down, and catching up on it
   --backlog       count the calls for a GET or SET instead, with ${DEPTHS.join(', ')} commands waiting on each connection
   --top N         also list the N functions that are called most, and the N that allocate most
   --optimized     leave V8's optimizer on: heap bytes are as in production
@@ -52,10 +53,6 @@ function pinnedNode(): string {
 function engine(): string {
   const version = execFileSync(pinnedNode(), ['--print', 'process.versions.node'], { encoding: 'utf8' }).trim();
   return `Node.js ${version} on ${process.arch}`;
-}
-
-function measure(task: Task): Promise<Work[]> {
-  return runMeter('meter.ts', JSON.stringify(task), [...V8_FLAGS, ...(task.isOptimized ? [] : NO_OPTIMIZER)]);
 }
 
 async function countBacklogs(isJson: boolean): Promise<DepthWork[]> {
@@ -99,6 +96,7 @@ async function main(): Promise<void> {
     options: {
       commands: text,
       kinds: text,
+      outage: flag,
       backlog: flag,
       top: text,
       optimized: flag,
@@ -118,13 +116,19 @@ async function main(): Promise<void> {
   if (!Number.isInteger(top) || top < 0) throw new Error(`--top takes a number of functions, not '${values.top}'`);
   if (
     (values.record || values.check) &&
-    (values.commands ?? values.kinds ?? values.top ?? values.optimized) !== undefined
+    (values.commands ?? values.kinds ?? values.outage ?? values.top ?? values.optimized) !== undefined
   )
-    throw new Error('--record and --check need a plain run: drop --commands, --kinds, --top and --optimized');
+    throw new Error('--record and --check need a plain run: drop --commands, --kinds, --outage, --top and --optimized');
   const isOptimized = values.optimized === true;
   if (!isOptimized) console.error("work: V8's optimizer is off; --optimized gives the heap bytes of production");
-  const byKind = await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0, isOptimized })));
-  const work = byKind.flat();
+  const flags = [...V8_FLAGS, ...(isOptimized ? [] : NO_OPTIMIZER)];
+  const tasks = values.outage ? [] : kinds.map((kind): Task => ({ kind, commands, withSites: top > 0, isOptimized }));
+  const hasOutage = values.outage || (values.commands === undefined && kinds.includes('default'));
+  const meters = [
+    ...tasks.map((task) => runMeter<Work[]>('meter.ts', JSON.stringify(task), flags)),
+    ...(hasOutage ? [runMeter<Work[]>('outage-meter.ts', top > 0 ? 'sites' : '', flags)] : []),
+  ];
+  const work = (await Promise.all(meters)).flat();
   const json = JSON.stringify({ engine: engine(), work }, undefined, 2);
   const sites = top > 0 ? work.map((each) => topSites(each, top)) : [];
   console.log(values.json ? json : [...sites, workTable(work)].join('\n'));

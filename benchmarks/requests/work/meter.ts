@@ -1,11 +1,8 @@
 /** The process that counts for one kind of database. It takes a `Task` as its argument, and prints `Work[]`, both as JSON. */
-import type { HeapProfiler } from 'node:inspector';
-import { Session } from 'node:inspector/promises';
-import { GCProfiler, getHeapStatistics } from 'node:v8';
-import { Engine } from '@kvd/lsm';
-import { callSites, siteOf, startCounting } from './calls.ts';
+import { startCounting } from './calls.ts';
 import { CLIENTS, Clients, type Exchange, NODES, type Round, startCluster } from './cluster.ts';
-import { type Command, type IoCounts, type Kind, type Site, sumOf, type Work } from './report.ts';
+import { allocationSites, callsAndIo, heapBytes, type Instrument, inspector, nothing } from './instruments.ts';
+import { type Command, type Kind, type Site, sumOf, type Work } from './report.ts';
 import { workloadOf } from './workloads.ts';
 
 export interface Task {
@@ -22,14 +19,6 @@ const SAMPLES = { ...(isOptimized ? { warmUp: 6, heap: 6 } : { warmUp: 4, heap: 
 /** The background work that a command has caused ends within this time. */
 const REST_MS = 3000;
 
-const engines: Engine[] = [];
-const { open } = Engine;
-Engine.open = async (...args) => {
-  const engine = await open.apply(Engine, args);
-  engines.push(engine);
-  return engine;
-};
-
 // As in startNode.
 Buffer.poolSize = 8 * 1024;
 const world = await startCluster(NODES, {
@@ -39,64 +28,6 @@ const world = await startCluster(NODES, {
   ...(kind === 'consistent' && { consistentDatabases: '0' }),
 });
 const clients = new Clients(world);
-const inspector = new Session();
-inspector.connect();
-
-/** Measures `run`, which performs this many operations. */
-type Instrument<Result> = (run: () => Promise<void>, operations: number) => Promise<Result>;
-
-const nothing: Instrument<void> = (run) => run();
-
-/**
- * The allocated bytes are the growth of the heap plus what the collector has freed meanwhile. V8's own
- * `total_allocated_bytes` is too coarse: it adds up to 256 KiB to a sample, and the amount differs between runs.
- */
-const heapBytes: Instrument<number> = async (run, operations) => {
-  const profiler = new GCProfiler();
-  profiler.start();
-  const before = getHeapStatistics().used_heap_size;
-  await run();
-  let bytes = getHeapStatistics().used_heap_size - before;
-  for (const { beforeGC, afterGC } of profiler.stop().statistics)
-    bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize;
-  return bytes / operations;
-};
-
-const allocationSites: Instrument<Site[]> = async (run, operations) => {
-  const collected = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true };
-  await inspector.post('HeapProfiler.startSampling', { samplingInterval: 512, ...collected });
-  await run();
-  const { profile } = await inspector.post('HeapProfiler.stopSampling');
-  // What V8's built-in functions and Node's library allocate counts towards their caller.
-  const sitesOf = (
-    { callFrame, selfSize, children }: HeapProfiler.SamplingHeapProfileNode,
-    caller = callFrame,
-  ): Site[] => {
-    const frame = callFrame.url.startsWith('file:') ? callFrame : caller;
-    const name = `${frame.functionName || '(anonymous)'}:${frame.lineNumber + 1}`;
-    return [siteOf(frame.url, name, selfSize / operations), ...children.flatMap((child) => sitesOf(child, frame))];
-  };
-  const groups = Map.groupBy(sitesOf(profile.head), ({ file, name }) => `${file} ${name}`);
-  return Array.from(groups.values(), (sites) => ({ ...(sites[0] as Site), amount: sumOf(sites) }));
-};
-
-const callsAndIo: Instrument<{ calls: Site[]; io: IoCounts }> = async (run, operations) => {
-  const logged = (count: 'syncs' | 'bytesWritten'): number =>
-    engines.reduce((sum, engine) => sum + engine.stats().log[count], 0) / operations;
-  const [syncs, bytes] = [logged('syncs'), logged('bytesWritten')];
-  const calls = await callSites(inspector, run, operations);
-  const rounded = (count: number): number => Number(count.toFixed(2));
-  const callsOf = (module: string, wanted: string): number =>
-    rounded(sumOf(calls.filter(({ file, name }) => name === wanted && file.endsWith(module))));
-  const io = {
-    engineReads: callsOf('/read-path.ts', 'get'),
-    cursors: callsOf('/read-path.ts', 'walk'),
-    messages: callsOf('/message-codec.ts', 'decodeMessage'),
-    syncs: rounded(logged('syncs') - syncs),
-    loggedBytes: Math.round(logged('bytesWritten') - bytes),
-  };
-  return { calls, io };
-};
 
 function roundsOf(exchangesOf: (client: number) => Exchange[]): Round[] {
   const byClient = Array.from({ length: CLIENTS }, (_, client) => exchangesOf(client));

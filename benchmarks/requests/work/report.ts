@@ -7,6 +7,8 @@ export const COMMANDS = [
   ...(['SET', 'GET', 'INCR', 'HSET', 'SADD', 'LPUSH', 'RPOP', 'LRANGE', 'BullMQ'] as const),
   ...(Object.keys(EVERYDAY) as (keyof typeof EVERYDAY)[]),
 ] as const;
+/** The rows of outage-meter.ts. */
+export const OUTAGE_ROWS = ['SET, all up', 'SET, one down', 'catch-up'] as const;
 export const RISE_PERCENT_MAX = 3;
 const MEASURES = ['calls', 'heapBytes'] as const;
 const IO_MEASURES = ['engineReads', 'cursors', 'messages', 'syncs', 'loggedBytes'] as const;
@@ -37,7 +39,7 @@ export interface Site {
 /** The work of one request or job, summed over the nodes. */
 export interface Work extends IoCounts {
   readonly kind: Kind;
-  readonly command: Command;
+  readonly command: Command | (typeof OUTAGE_ROWS)[number];
   readonly calls: number;
   readonly heapBytes: number;
   readonly sites?: Readonly<Record<(typeof MEASURES)[number], readonly Site[]>>;

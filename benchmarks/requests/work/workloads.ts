@@ -19,7 +19,7 @@ const KEYS = KEYS_PER_CLIENT * CLIENTS;
 const VALUE = 'v'.repeat(100);
 const [OK, ONE, COUNT, FOUND] = [/^\+OK\r\n$/, /^:1\r\n$/, /^:[1-9]\d*\r\n$/, /^\$100\r\nv{100}\r\n$/];
 
-function exchange(reply: RegExp, ...command: readonly (string | Buffer)[]): Exchange {
+export function exchange(reply: RegExp, ...command: readonly (string | Buffer)[]): Exchange {
   const bulks = command.map((argument) => `$${argument.length}\r\n${argument.toString('latin1')}\r\n`);
   return { request: Buffer.from(`*${command.length}\r\n${bulks.join('')}`, 'latin1'), reply };
 }

@@ -129,6 +129,12 @@ export class World {
     });
   }
 
+  /** Runs turns until the promise has settled. */
+  async settle(promise: Promise<unknown>): Promise<void> {
+    let isSettled = false;
+    await Promise.all([promise.finally(() => (isSettled = true)), this.run(() => isSettled)]);
+  }
+
   wait(durationMs: number): Promise<void> {
     const endMs = this.nowMs + durationMs;
     return this.run(() => this.nowMs >= endMs, durationMs);
