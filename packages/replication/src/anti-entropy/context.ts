@@ -50,6 +50,11 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    * refused is retried soon.
    */
   readonly awaitsComparison?: () => boolean;
+  /**
+   * Whether hints are being delivered that may remove differences from the peer. A round then waits before it lists keys,
+   * for at most one interval.
+   */
+  readonly areHintsMoving?: (peer: NodeId) => boolean;
   /** Describes the local replicas that must be rebuilt. If absent, there are none. */
   readonly filling?: Filling;
   /**

@@ -5,7 +5,7 @@
  *   all shared slots:                   sums of leaves ──► differing spans
  *     for each chunk of their slots:    leaves ──► differing slots
  *       the slots that this node must rebuild, many per page: all records ──► merge, durably (rebuild.ts)
- *     then the other slots' leaves again (they match now if a write was in flight, or another round has fetched them)
+ *     then the other slots' leaves again (they match now if a write was in flight, or hints or another round have brought it)
  *       for each slot that still differs: its keys, or only a large slot's differing ranges (slot-exchange.ts)
  *
  * While this node has replicas to rebuild, the round does nothing else. A missing replica keeps requests waiting, but a
@@ -37,6 +37,7 @@ const URGENT_AT_ONCE = 4;
 /** A rebuild fetch reserves at most this many slots at a time, so that rounds with other peers can fetch the rest. */
 const CLAIMED_SLOTS = 512;
 const CLAIM_CHECK_MS = 10;
+const HINTS_CHECK_MS = 250;
 /**
  * If the peer is still rebuilding, only this many differing slots are exchanged before the leaves of the others are
  * compared again. The peer's rebuild removes most differences by itself.
@@ -49,6 +50,7 @@ export class Round {
   /** The slots that this node shares with the peer, with one entry for each replication factor (N). */
   readonly #shared: readonly SharedSlots[];
   readonly #epoch: number;
+  readonly #beganMs: Millis;
   readonly #ended: (end: RoundEnd) => void;
   #phase: 'ready' | 'sums' | 'leaves' | 'slots' | 'ended' = 'ready';
   /** In the phase `ready`, when to continue. In other phases, when to stop waiting for the reply. */
@@ -86,6 +88,7 @@ export class Round {
     this.#shared = plan.shared;
     this.#ended = plan.ended;
     this.#epoch = context.deps.ringEpoch();
+    this.#beganMs = context.now;
   }
 
   /** When the next tick is due. */
@@ -179,7 +182,15 @@ export class Round {
     this.#proceed(Math.max(this.#context.options.pauseMs, this.#confirmMs - this.#context.now));
   }
 
+  /** A hint costs a fraction of listing its slot on both nodes, and the two would send the same record. */
+  get #awaitsHints(): boolean {
+    const { deps, options, now } = this.#context;
+    const mayWait = this.#isConfirming && now < this.#beganMs + options.intervalMs && !deps.filling?.isAnyMissing();
+    return mayWait && deps.areHintsMoving?.(this.peer) === true;
+  }
+
   #askLeaves(): void {
+    if (this.#awaitsHints) return this.#proceed(HINTS_CHECK_MS);
     // During a rebuild, compare the differing slots a second time as soon as enough of them have accumulated. Missing
     // replicas then come into sync gradually, instead of all at the end of the rebuild.
     const isEarly =

@@ -33,6 +33,8 @@ export class Delivery {
   /** The most hints in the next batch. */
   count: number;
   failures = 0;
+  /** When the target last acknowledged a batch. */
+  deliveredMs: Millis = -Infinity;
   /** Hints that were refused when sent alone: hint id → when it may be tried again. */
   readonly aside = new Map<number, Millis>();
 

@@ -71,6 +71,11 @@ export class HintedHandoff {
     }));
   }
 
+  /** When the target last acknowledged hints. -Infinity if it never has. */
+  deliveredMs(target: NodeId): Millis {
+    return this.#deliveries.get(target)?.deliveredMs ?? -Infinity;
+  }
+
   /**
    * Call this when a connection to the target opens, to start the delivery of its hints. If the target is a data
    * centre, call it for each of its nodes that becomes reachable.
@@ -213,6 +218,7 @@ export class HintedHandoff {
     const { pauseMs: leastMs } = this.#options;
     const pauseMs = delivery.isFar || leastMs === 0 ? leastMs : Math.max(leastMs, tookMs);
     this.#settle(delivery);
+    delivery.deliveredMs = this.#now;
     delivery.phase = 'removing';
     this.#deps.store.removeHints(batch, (error) => {
       delivery.phase = 'idle';

@@ -195,22 +195,24 @@ export function addressOfStorageKey(key: Uint8Array, family: Family): Buffer {
  * lie by slot and record, so that a record's hints for all targets are found by a scan.
  */
 export function hintKey(address: Uint8Array, target: string): Buffer {
-  const source = asBuffer(address);
-  const keyEnd = endOfEscaped(source, PLACE_BYTES);
-  const subkey = source.subarray(keyEnd);
-  const id = Buffer.from(target, 'latin1');
-  const result = Buffer.allocUnsafe(keyEnd + 1 + escapedLength(subkey) + id.length);
-  insertFamily(result, source.subarray(0, keyEnd), FAMILY.hints);
-  result.set(id, writeEscaped(result, keyEnd + 1, subkey));
+  const keyEnd = endOfEscaped(address, PLACE_BYTES);
+  const subkey = keyEnd === address.length ? NO_SUBKEY : address.subarray(keyEnd);
+  const result = Buffer.allocUnsafe(keyEnd + 1 + escapedLength(subkey) + target.length);
+  insertFamily(result, address, FAMILY.hints);
+  const targetAt = writeEscaped(result, keyEnd + 1, subkey);
+  for (let at = 0; at < target.length; at++) result[targetAt + at] = target.charCodeAt(at);
   return result;
 }
+
+const NO_SUBKEY = new Uint8Array(0);
 
 /** Throws REPLICATION_BAD_ADDRESS when the key is no hint's. */
 export function parseHintKey(key: Uint8Array): { readonly address: Buffer; readonly target: string } {
   const whole = addressOfStorageKey(key, FAMILY.hints);
   const keyEnd = endOfEscaped(whole, PLACE_BYTES);
   const subkey = readEscaped(whole, keyEnd);
-  const address = Buffer.concat([whole.subarray(0, keyEnd), subkey.text]);
+  whole.set(subkey.text, keyEnd);
+  const address = viewOf(whole, 0, keyEnd + subkey.text.length);
   return { address, target: whole.toString('latin1', subkey.end) };
 }
 

@@ -17,6 +17,11 @@ import { ownSlots, slotsToCompare } from '../../cluster/replicas/shared-slots.ts
 import { ScheduledTicks } from '../maintenance/scheduled-ticks.ts';
 import type { DriverParts } from './driver-parts.ts';
 
+/** The scheduler ends a batch earlier if the node is short of time. */
+const HINTS_PER_BATCH = 256;
+/** A delivery of hints has ended or stalled after this long without a batch. */
+const HINTS_GAP_MS = 2000;
+
 /** What both need of the driver. */
 export type BackgroundNeeds = HandoffDependencies &
   Pick<AntiEntropyDependencies, 'reach'> & {
@@ -30,6 +35,7 @@ export type BackgroundNeeds = HandoffDependencies &
 export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
   const [{ self, config, placement, copies, currentSlots, stable }, { membership }] = [parts, needs];
   const shared = slotsToCompare(placement, copies);
+  let hintsCameMs = -Infinity;
   const bypassedUntilMs = new Map<string, number>();
   /**
    * Notes a write that this node coordinates instead of a reachable first owner, because the entry node could not reach
@@ -89,6 +95,7 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     lanesTo: (peer) => lanesFor(parts.transport.roundTripMs(peer)),
     throttle: parts.throttle,
     awaitsComparison: () => !copies.areInSync(0, SLOT_MAX),
+    areHintsMoving: (peer) => needs.now() < Math.max(hintsCameMs, handoff.deliveredMs(peer)) + HINTS_GAP_MS,
     onCompared: (peer, sinceMs) => stable.compared(peer, sinceMs),
     onAgreed: ({ peer, fromSlot, toSlot, sinceMs }) => {
       // Empty replicas must not vouch for each other.
@@ -97,11 +104,16 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
       currentSlots.agreed(peer, fromSlot, toSlot, sinceMs);
     },
   });
-  const handoff: HintedHandoff = new HintedHandoff({ ...needs, out: outOf(handoffTicks), options: { pauseMs: 0 } });
+  const handoff: HintedHandoff = new HintedHandoff({
+    ...needs,
+    out: outOf(handoffTicks),
+    options: { pauseMs: 0, batchCount: HINTS_PER_BATCH },
+  });
   return {
     handoff,
     antiEntropy,
     bypasses,
+    hintsCame: (now: number) => void (hintsCameMs = now),
     memberChanged,
     keeping: keepingForNodes,
     keepingReported,

@@ -27,6 +27,7 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
+import { uint32At, writeUint64 } from '@kvd/replication/internal';
 import type { DatabaseEngine } from './records/databases-in-use.ts';
 import { fitsEngine, isCurrent } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
@@ -43,10 +44,17 @@ const EMPTY_RANGE = 8;
 const TAKEN_MIN = 16;
 /** The most keys that a search remembers. With more, the slot is searched again. */
 const FOUND_MAX = 1024;
+/** The memory for keys of new hints. Once it is used up, and until no hint is left, slots have to be searched. */
+const LISTED_BYTES_MAX = 8 * 1024 * 1024;
+const LISTED_OVERHEAD_BYTES = { slot: 256, key: 64 } as const;
+/** Sorts after all keys of hints. */
+const WHOLE = Buffer.of(0xff);
 
 /**
  * How far a slot has been searched for one target's hints. Another target that has been away for hours may have any
  * number of hints in between. Those are skipped only once, some in each turn, and not again for each batch.
+ *
+ * A slot that had no hints needs no search, which would read a block of every level: its hints are listed as they come.
  */
 interface Search {
   /** Keys of the target's hints up to `upTo`, as latin1, and their ids. Some may have been removed since. */
@@ -73,6 +81,7 @@ export class HintStore {
   /** Slots with hints, by target. `undefined`: not searched. */
   readonly #slots = new Map<string, Map<number, Search | undefined>>();
   #nextId: number;
+  #listedBytes = 0;
 
   constructor(dependencies: HintStoreDependencies) {
     this.#deps = dependencies;
@@ -137,7 +146,7 @@ export class HintStore {
   put(batch: WriteBatch, target: string, address: Uint8Array, record: Uint8Array): void {
     const id = this.#nextId++;
     const value = Buffer.allocUnsafe(ID_BYTES + record.length);
-    value.writeBigUInt64BE(BigInt(id), 0);
+    writeUint64(value, 0, id);
     value.set(record, ID_BYTES);
     this.#deps.databases.use(databaseOfAddress(address), batch);
     const key = hintKey(address, target);
@@ -149,6 +158,7 @@ export class HintStore {
 
   /** The state kept for that target, `undefined` if none or by reference. */
   record(address: Uint8Array, target: string): Buffer | undefined {
+    if (!this.#slots.get(target)?.has(slotOfAddress(address))) return undefined;
     const value = this.#deps.engine.getSync(hintKey(address, target));
     return value === undefined || value.length === ID_BYTES
       ? undefined
@@ -188,7 +198,7 @@ export class HintStore {
     target: string,
     limits: HintLimits,
     held: (address: Uint8Array) => Uint8Array | undefined,
-    slots: readonly number[] = this.slotsWith(target),
+    slots: Iterable<number> = this.#slots.get(target)?.keys() ?? [],
     shouldYield: () => boolean = () => false,
   ): HintListing {
     const taken: Hint[] = [];
@@ -207,7 +217,7 @@ export class HintStore {
     };
     const asked = { target, aside: limits.aside, each: take };
     let left = PASSED_MAX;
-    for (const slot of Uint16Array.from(slots).sort()) {
+    for (const slot of slots) {
       left = taken.length >= TAKEN_MIN && shouldYield() ? 0 : this.#search(slot, left, asked);
       if (left <= 0) break;
       if (this.#slots.get(target)?.get(slot)?.found.size !== 0) continue;
@@ -217,17 +227,32 @@ export class HintStore {
     return { hints: taken, complete: left > 0 };
   }
 
-  /** Removes, in the batch, the hints that have not changed since their delivery. Returns their slots. */
+  /**
+   * Removes, in the batch, the hints that have not changed since their delivery. Returns their slots. Call `unsaved` if the
+   * batch is not committed.
+   */
   remove(batch: WriteBatch, hints: readonly Hint[]): Set<number> {
     const slots = new Set<number>();
     for (const hint of hints) {
       const at = hintKey(hint.address, hint.target);
-      const value = this.#deps.engine.getSync(at);
-      if (value === undefined || idOf(value) !== hint.id) continue;
+      const [slot, name] = [slotOfAddress(hint.address), at.toString('latin1')];
+      const found = this.#slots.get(hint.target)?.get(slot)?.found;
+      if ((found?.get(name) ?? this.#storedId(at)) !== hint.id) continue;
+      found?.delete(name);
       batch.delete(at);
-      slots.add(slotOfAddress(hint.address));
+      slots.add(slot);
     }
     return slots;
+  }
+
+  /** The removal of these hints has failed. */
+  unsaved(hints: readonly Hint[]): void {
+    for (const { target, address } of hints) this.#note(target, slotOfAddress(address));
+  }
+
+  #storedId(key: Buffer): number | undefined {
+    const value = this.#deps.engine.getSync(key);
+    return value && idOf(value);
   }
 
   /**
@@ -244,9 +269,16 @@ export class HintStore {
       if (aside?.has(id)) continue;
       const key = Buffer.from(name, 'latin1');
       const value = isCurrent(key, generations) ? this.#deps.engine.getSync(key) : undefined;
-      if (value === undefined) found.delete(name);
-      else if (!each(hintOf(key, value))) return 0;
+      if (value === undefined) {
+        found.delete(name);
+        continue;
+      }
+      const hint = hintOf(key, value);
+      // The batch with the listed hint may have been refused.
+      if (hint.id !== id) found.set(name, hint.id);
+      if (!each(hint)) return 0;
     }
+    if (search.upTo === WHOLE) return left - Number(found.size === 0);
     const ending = hintKeyEnd(target);
     for (const prefix of this.#prefixes(slot)) {
       const end = prefixEnd(prefix) as Buffer;
@@ -292,11 +324,16 @@ export class HintStore {
   #note(target: string, slot: number, key: Buffer = EMPTY, id: number = 0): void {
     const slots = this.#slots.get(target) ?? new Map<number, Search | undefined>();
     this.#slots.set(target, slots);
-    const search = slots.get(slot);
-    if (search !== undefined && Buffer.compare(key, search.upTo) > 0) return;
-    if (search !== undefined && key.length > 0 && search.found.size < FOUND_MAX)
-      search.found.set(key.toString('latin1'), id);
-    else slots.set(slot, undefined);
+    const isNew = !slots.has(slot);
+    const search = isNew ? { found: new Map<string, number>(), upTo: WHOLE } : slots.get(slot);
+    if (search === undefined) return;
+    const isWhole = search.upTo === WHOLE;
+    if (!isWhole && Buffer.compare(key, search.upTo) > 0) return;
+    if (isWhole) this.#listedBytes += key.length + LISTED_OVERHEAD_BYTES.key + (isNew ? LISTED_OVERHEAD_BYTES.slot : 0);
+    const isListed =
+      key.length > 0 && search.found.size < FOUND_MAX && !(isWhole && this.#listedBytes > LISTED_BYTES_MAX);
+    if (isListed) search.found.set(key.toString('latin1'), id);
+    slots.set(slot, isListed ? search : undefined);
   }
 
   /** Removes a marker under which no hint was found. */
@@ -304,6 +341,7 @@ export class HintStore {
     const slots = this.#slots.get(target);
     slots?.delete(slot);
     if (slots?.size === 0) this.#slots.delete(target);
+    if (this.#slots.size === 0) this.#listedBytes = 0;
     batch.delete(marker(target, slot));
   }
 }
@@ -315,11 +353,12 @@ export function mayHaveHints(engine: Engine): boolean {
 }
 
 function hintOf(key: Buffer, value: Buffer): Hint {
-  return { id: idOf(value), ...parseHintKey(key), record: recordOfHint(value) };
+  const { address, target } = parseHintKey(key);
+  return { id: idOf(value), address, target, record: value.length === ID_BYTES ? EMPTY : recordOfHint(value) };
 }
 
 function idOf(value: Buffer): number {
-  return Number(value.readBigUInt64BE(0));
+  return uint32At(value, 0) * 2 ** 32 + uint32At(value, 4);
 }
 
 /** What a stored hint keeps of its record; empty: by reference. */
@@ -328,5 +367,10 @@ export function recordOfHint(value: Buffer): Buffer {
 }
 
 function marker(target: string, slot: number): Buffer {
-  return Buffer.concat([MARKERS, Buffer.from(target, 'latin1'), Buffer.from([slot >>> 8, slot & 0xff])]);
+  const key = Buffer.allocUnsafe(MARKERS.length + target.length + 2);
+  key.set(MARKERS);
+  for (let at = 0; at < target.length; at++) key[MARKERS.length + at] = target.charCodeAt(at);
+  key[key.length - 2] = slot >>> 8;
+  key[key.length - 1] = slot;
+  return key;
 }

@@ -156,12 +156,13 @@ export class OperationRunner {
   }
 
   /**
-   * Whether the write replaces a plain string with another plain string, so that nothing has to be merged. As a side
-   * effect, decodes the stored record `held` into `#old`.
+   * Whether the write replaces a plain string with another plain string, and a pre-read has found no other
+   * record, so that nothing has to be merged. As a side effect, decodes the stored record `held` into `#old`.
    */
   #mayOverwrite(request: Planned, held: Buffer | undefined): boolean {
     const { operation, seen, sending } = request;
-    if (!isPlainSet(operation) || seen.length > 0 || sending?.repeated) return false;
+    if (!isPlainSet(operation) || sending?.repeated) return false;
+    for (const record of seen) if (!held?.equals(record)) return false;
     const { deadline, joint } = operation as PlainSet;
     if (deadline !== undefined && (deadline >= FOREVER_MS || deadline <= this.#deps.clock.wallMs())) return false;
     if (held === undefined) this.#old.readAbsent();

@@ -2,7 +2,7 @@
 import { type EngineOptions, LsmError, WriteBatch } from '@kvd/lsm';
 import { SeededRandom } from '@kvd/lsm/testing';
 import { decodeRecord, type Hint, slotOfAddress } from '@kvd/replication';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { addressOf, LocalNode, textOf } from './local-node.ts';
 import { written } from './records.ts';
 
@@ -89,6 +89,8 @@ describe('hints by value', () => {
     node.replicate(keys[0] as string, written('1'), { hintFor: 'n2' });
     const hints = node.hintsFor('n2', ALL);
     await node.run(node.engine.flush());
+    // The removal now has to read the hint's id.
+    node.hints.unsaved(hints);
     node.disk.onCall = ({ operation }) =>
       operation === 'read' ? Object.assign(new Error('EIO'), { code: 'EIO' }) : undefined;
     expect(remove(node, hints)).toMatchObject([{ code: 'LSM_IO' }]);
@@ -165,6 +167,33 @@ describe('hints by value', () => {
     expect(remove(node, batch)[0]).toMatchObject({ code: 'LSM_BUSY' });
     restore();
     expect(node.hintsFor('n2', ALL)).toEqual(batch);
+  });
+});
+
+describe('hints in slots that had none', () => {
+  it('are delivered and removed without a search', async () => {
+    const { node, keys } = await fallback(40);
+    for (const key of keys) node.replicate(key, written('1'), { hintFor: 'n2' });
+    const cursor = vi.spyOn(node.engine, 'cursor');
+    const { hints } = node.hints.take('n2', ALL, () => undefined);
+    expect(hints).toHaveLength(40);
+    remove(node, hints);
+    expect(node.hintsFor('n2', ALL)).toEqual([]);
+    expect(node.store.hintTargets()).toEqual([]);
+    expect(cursor).not.toHaveBeenCalled();
+  });
+
+  it('are all found when their keys no longer fit into memory', async () => {
+    const { node } = await fallback();
+    const addresses = Array.from({ length: 300 }, (_, i) => addressOf(`{${i % 200}}${'k'.repeat(40_000)}${i}`));
+    for (const address of addresses) {
+      const batch = new WriteBatch();
+      node.hints.put(batch, 'n2', address, written('1'));
+      await node.run(node.engine.write(batch));
+    }
+    const cursor = vi.spyOn(node.engine, 'cursor');
+    expect(node.hints.take('n2', { count: 1000, bytes: Infinity }, () => undefined).hints).toHaveLength(300);
+    expect(cursor).toHaveBeenCalled();
   });
 });
 

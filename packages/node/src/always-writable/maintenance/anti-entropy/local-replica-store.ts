@@ -253,7 +253,9 @@ export class LocalReplicaStore implements ReplicaStore {
   removeHints(hints: readonly Hint[], done: (error?: Error) => void): void {
     const batch = new WriteBatch().useReserve();
     const end = (error: Error | undefined): void => {
-      if (error !== undefined) for (const { address } of hints) this.#deps.dots.unsaved(slotOfAddress(address));
+      if (error === undefined) return done();
+      for (const { address } of hints) this.#deps.dots.unsaved(slotOfAddress(address));
+      this.#deps.hints.unsaved(hints);
       done(error);
     };
     try {
