@@ -1,6 +1,7 @@
 /**
- * Moves the requests that a busy node coordinates in portions: to the node after its warm-up, and away from it before it
- * stops. The other owners substitute for it in the portions that it cedes, as they do for a slow member in all of them.
+ * Moves the requests that a busy node coordinates in portions: to the node once it is warm and has its hints, and away
+ * from it before it stops. The other owners substitute for it in the portions that it cedes, as they do for a slow member
+ * in all of them.
  */
 import { PORTIONS } from '../peers/slow-members.ts';
 import type { ClientLoad } from '../resources/client-load.ts';
@@ -8,6 +9,7 @@ import { HandOverRamp } from '../resources/hand-over-ramp.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { MemberStatus } from './member-status.ts';
+import { type CurrentSlots, HINTS_GAP_MS } from './replicas/current-slots.ts';
 
 const STEP_MS = 50;
 
@@ -15,6 +17,7 @@ export interface PrimaryRampDependencies extends Pick<Runtime, 'clock' | 'timers
   readonly self: string;
   readonly status: MemberStatus;
   readonly clients: ClientLoad;
+  readonly currentSlots: Pick<CurrentSlots, 'hintsCameMs'>;
 }
 
 export class PrimaryRamp {
@@ -55,10 +58,11 @@ export class PrimaryRamp {
   }
 
   #step(): void {
-    const { self, status } = this.#deps;
+    const { self, status, currentSlots, clock } = this.#deps;
     const isStopping = this.#wanted === PORTIONS;
+    const isCatchingUp = clock.monotonicMs() < currentSlots.hintsCameMs + HINTS_GAP_MS;
     // A node that is slow or lacks data gets no requests anyway, so all portions would arrive when that ends.
-    const mayMove = isStopping || !(status.isSlow(self) || status.isKnownToRebuild(self));
+    const mayMove = isStopping || !(status.isSlow(self) || status.isKnownToRebuild(self) || isCatchingUp);
     // If requests are late while this node has time to spare, the others need it sooner.
     if (mayMove && this.#ceded !== this.#wanted && this.#pace.take(isStopping, this.#pace.isBusy))
       this.#ceded += isStopping ? 1 : -1;

@@ -12,6 +12,7 @@ import {
   SLOT_MAX,
 } from '@kvd/replication';
 import { STREAM_BACKGROUND, streamKind } from '../../cluster/driver/stream-ids.ts';
+import { HINTS_GAP_MS } from '../../cluster/replicas/current-slots.ts';
 import { reportsRebuild, takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
 import { ownSlots, slotsToCompare } from '../../cluster/replicas/shared-slots.ts';
 import { ScheduledTicks } from '../maintenance/scheduled-ticks.ts';
@@ -19,8 +20,6 @@ import type { DriverParts } from './driver-parts.ts';
 
 /** The scheduler ends a batch earlier if the node is short of time. */
 const HINTS_PER_BATCH = 256;
-/** A delivery of hints has ended or stalled after this long without a batch. */
-const HINTS_GAP_MS = 2000;
 
 /** What both need of the driver. */
 export type BackgroundNeeds = HandoffDependencies &
@@ -35,7 +34,6 @@ export type BackgroundNeeds = HandoffDependencies &
 export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
   const [{ self, config, placement, copies, currentSlots, stable }, { membership }] = [parts, needs];
   const shared = slotsToCompare(placement, copies);
-  let hintsCameMs = -Infinity;
   const bypassedUntilMs = new Map<string, number>();
   /**
    * Notes a write that this node coordinates instead of a reachable first owner, because the entry node could not reach
@@ -95,7 +93,7 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     lanesTo: (peer) => lanesFor(parts.transport.roundTripMs(peer)),
     throttle: parts.throttle,
     awaitsComparison: () => !copies.areInSync(0, SLOT_MAX),
-    areHintsMoving: (peer) => needs.now() < Math.max(hintsCameMs, handoff.deliveredMs(peer)) + HINTS_GAP_MS,
+    areHintsMoving: (peer) => needs.now() < Math.max(currentSlots.hintsCameMs, handoff.deliveredMs(peer)) + HINTS_GAP_MS,
     onCompared: (peer, sinceMs) => stable.compared(peer, sinceMs),
     onAgreed: ({ peer, fromSlot, toSlot, sinceMs }) => {
       // Empty replicas must not vouch for each other.
@@ -113,7 +111,6 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     handoff,
     antiEntropy,
     bypasses,
-    hintsCame: (now: number) => void (hintsCameMs = now),
     memberChanged,
     keeping: keepingForNodes,
     keepingReported,

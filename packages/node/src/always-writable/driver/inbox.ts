@@ -103,7 +103,7 @@ export class Inbox {
       case 'replicate':
         if (message.purpose === 'datacenter') return machines.gateway.replicate(from, message, 'sloppy');
         if (message.purpose === 'datacenter-strict') return machines.gateway.replicate(from, message, 'strict');
-        if (message.purpose === 'handoff') machines.repair.hintsCame(now);
+        if (message.purpose === 'handoff') this.#parts.currentSlots.hintsCameMs = now;
         return machines.replicaRequests.replicate(from, message);
       case 'fetch':
         return machines.replicaRequests.fetch(from, message);

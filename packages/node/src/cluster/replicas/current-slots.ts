@@ -19,6 +19,8 @@
 import { preferenceList, type Ring, SLOT_COUNT } from '@kvd/ring';
 import type { RingChanged } from '../placement.ts';
 
+/** A delivery of hints has ended or stalled after this long without a batch. */
+export const HINTS_GAP_MS = 2000;
 const NOBODY: ReadonlySet<string> = new Set();
 
 /** `to`: this node has dialled; `from`: the peer has. Each node sends its requests on the link that it dialled. */
@@ -46,6 +48,8 @@ interface Agreements {
 export class CurrentSlots {
   /** Rises whenever an answer of `isCurrent` or `suspects` may have changed. */
   version = 0;
+  /** When another node last delivered hints to this one, monotonic ms. */
+  hintsCameMs: number = -Infinity;
   #ring: Ring;
   readonly #self: string;
   readonly #peers = new Map<string, Peer>();
