@@ -134,16 +134,16 @@ test.each([{}, { minimizeConnections: true }, { defaults: { disableOfflineQueue:
   'a session holds on every connection of a cluster client, and after a reconnect: %j',
   async (options) => {
     const client = await opened(createCluster({ rootNodes: [{ url: urlOf(0) }], ...options }));
-    await kvdClient(client).setSession({ r: 3 });
+    await kvdClient(client).setSession({ r: 3, causal: true });
     const killer = await opened(createClient({ url: urlOf(0) }));
     for (const master of client.masters) {
       const node = await client.nodeClient(master);
-      expect(await node.sendCommand(['KVD.SESSION'])).toMatchObject({ r: 3 });
+      expect(await node.sendCommand(['KVD.SESSION'])).toMatchObject({ r: 3, causal: 'on' });
       const other = await opened(killer.duplicate({ url: `redis://${master.address}` }));
       const isBack = new Promise((resolve) => node.once('ready', resolve));
       await other.sendCommand(['CLIENT', 'KILL', 'ID', `${await node.clientId()}`]);
       await isBack;
-      expect(await node.sendCommand(['KVD.SESSION'])).toMatchObject({ r: 3 });
+      expect(await node.sendCommand(['KVD.SESSION'])).toMatchObject({ r: 3, causal: 'on' });
     }
   },
 );

@@ -12,7 +12,10 @@ import { checkOptions, FLAG, TEXT } from './option-rules.ts';
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { countsOf, fieldsOf, listOf } from './reply-shapes.ts';
 
-/** One of: options, a preset, causal reads on or off, order across slots on or off, or a reset to the keyspace's settings. */
+/**
+ * Options, a preset, causal reads on or off, order across slots on or off, or a reset to the keyspace's settings. Only
+ * `kvdClient` takes several of these in one object.
+ */
 export type SessionChange =
   | ConsistencyOptions
   | { readonly preset: Preset }
@@ -61,6 +64,14 @@ export function sessionWords(change: SessionChange): readonly string[] {
   if (preset !== undefined) words.unshift('PRESET', preset);
   if (words.length === 0) throw new TypeError("the change is empty; name a setting, or pass 'reset'");
   return words;
+}
+
+/** Divides a change into those that `KVD.SESSION` takes. A preset comes first, so that options can adjust it. */
+export function singleChanges(change: SessionChange): readonly SessionChange[] {
+  if (sessionWords(change).length <= 2) return [change];
+  const { preset, causal, ordered, ...options } = change as Record<string, unknown>;
+  const parts = [{ preset }, options, { causal }, { ordered }];
+  return parts.filter((part) => Object.values(part).some((value) => value !== undefined)) as SessionChange[];
 }
 
 const setSession = {

@@ -4,7 +4,7 @@
  */
 
 import { type RequestOptions, withWords } from './consistency.ts';
-import type { SessionChange } from './consistency-commands.ts';
+import { type SessionChange, singleChanges } from './consistency-commands.ts';
 import { HeldSession } from './held-session.ts';
 import { kvdModule } from './kvd-module.ts';
 import { checkOptions } from './option-rules.ts';
@@ -50,10 +50,12 @@ export function kvdClient<Client extends AnyClient>(client: Client, options: Ret
     ...Object.fromEntries(own),
     with: (request: RequestOptions = {}) => redisCommands(sender, request),
     // Repeating a change of the session does no harm, so it is retried like a read.
-    setSession: async (change: SessionChange) =>
-      HeldSession.of(client).change(change, () =>
-        sender.run({ ...kvdModule.setSession, IS_READ_ONLY: true }, [change]),
-      ),
+    setSession: async (change: SessionChange) => {
+      for (const part of singleChanges(change))
+        await HeldSession.of(client).change(part, () =>
+          sender.run({ ...kvdModule.setSession, IS_READ_ONLY: true }, [part]),
+        );
+    },
   };
 }
 

@@ -41,10 +41,9 @@ import {
   stripExpired,
   winner,
   winningRegister,
-  latestRegister,
 } from './record.ts';
 import type { Dot } from '../clocks/dot.ts';
-import { type Inheritance, inheritanceOf, openLineage } from './lineage.ts';
+import { type Inheritance, inheritanceOf, lacksDeadline, openLineage } from './lineage.ts';
 import { findRun, RUNS_MAX } from './request-runs.ts';
 import { decodeSeen, seenByClient } from './seen-context.ts';
 
@@ -268,18 +267,24 @@ function put(base: DottedRecord | undefined, operation: PutOperation, context: O
   const applied = condition === undefined || (condition === 'present') === (before !== undefined);
   const result = resultOf(applied, before, operation.answer);
   if (!applied) return { record: undefined, result };
-  // A write with a context may replace a value that a later delete hides from GET.
-  const kept = deadline !== 'keep' || operation.supersedes === 'held' ? before : (before ?? latestShown(base, context));
+  const kept = deadline !== 'keep' || operation.supersedes === 'held' ? before : longestLived(base, context);
   const deadlineMs = deadline === 'keep' ? kept && deadlineMsOf(kept) : deadline;
   const isPast = deadlineMs !== undefined && deadlineMs <= context.nowMs;
   const value = isPast ? 'tombstone' : operation.value;
-  const changed = deadline === 'keep' && operation.supersedes === 'held' && !isPast ? (before ?? 'absent') : undefined;
+  const changed = deadline === 'keep' && !isPast ? (kept ?? 'absent') : undefined;
   const record = write(base, operation.supersedes, value, deadlineMs, context, changed);
   return { record: 'isDocument' in operation && !isPast ? asDocument(record, operation.value) : record, result };
 }
 
-function latestShown(base: DottedRecord | undefined, { nowMs }: OperationContext): LiveValue | undefined {
-  return base && (latestRegister(siblings(base, nowMs)) as LiveValue | undefined);
+/**
+ * The sibling whose deadline a write with a context keeps. The new value may hold the content of all siblings, including
+ * those that a later delete hides from GET, so it must not expire before any of them. A sibling that was written without
+ * knowing the key's deadline counts only if there is no other.
+ */
+function longestLived(base: DottedRecord | undefined, { nowMs }: OperationContext): LiveValue | undefined {
+  const endOf = (value: LiveValue): number => (lacksDeadline(value) ? 0 : (deadlineMsOf(value) ?? FOREVER_MS));
+  const strings = base === undefined ? [] : siblings(base, nowMs).filter(isString);
+  return strings.toSorted((a, b) => endOf(a) - endOf(b) || a.hybridTime - b.hybridTime).at(-1);
 }
 
 /** Marks the value with these bytes as a JSON document. */

@@ -13,6 +13,10 @@ const OPERATIONS = {
   set: () => ({ type: 'put', value, supersedes: 'held' }),
   setex: (atMs) => ({ type: 'put', value, supersedes: 'held', deadline: atMs }),
   keep: () => ({ type: 'put', value, supersedes: 'held', deadline: 'keep' }),
+  resolve: (_, base) => ({ type: 'put', value, supersedes: contextOf(base), deadline: 'keep' }),
+  resolveFor: (atMs, base) => ({ type: 'put', value, supersedes: contextOf(base), deadline: atMs }),
+  resolveForever: (_, base) => ({ type: 'put', value, supersedes: contextOf(base) }),
+  keepingSibling: () => ({ type: 'put', value, supersedes: 'nothing', deadline: 'keep' }),
   sibling: () => ({ type: 'put', value, supersedes: 'nothing' }),
   expiringSibling: (atMs) => ({ type: 'put', value, supersedes: 'nothing', deadline: atMs }),
   append: () => ({ type: 'append', value }),
@@ -22,6 +26,10 @@ const OPERATIONS = {
   appendAndExpire: (atMs) => ({ type: 'sequence', operations: [OPERATIONS.append(), OPERATIONS.expire(atMs)] }),
   persist: () => ({ type: 'expire', atMs: FOREVER_MS }),
 };
+
+function contextOf(base) {
+  return base?.context.encode() ?? 'nothing';
+}
 
 function steps(kinds, lifeMs) {
   return fc.array(fc.record({ what: fc.constantFrom(...kinds), at: REPLICA, other: REPLICA, lifeMs }), {
@@ -43,14 +51,14 @@ function play(first, all, aheadMs = 0) {
     replicas[at] =
       what === 'merge'
         ? mergeRecords(base ?? replicas[other], replicas[other])
-        : (applyOperation(base, OPERATIONS[what](nowMs + lifeMs), context).record ?? base);
+        : (applyOperation(base, OPERATIONS[what](nowMs + lifeMs, base), context).record ?? base);
     states.push(decodeRecord(encodeRecord(replicas[at])));
   }
   return { replicas, states };
 }
 
 it('changed strings merge alike in any order', async () => {
-  const kinds = ['append', 'keep', 'expire', 'expire', 'persist', 'merge', 'merge'];
+  const kinds = ['append', 'keep', 'resolve', 'expire', 'expire', 'persist', 'merge', 'merge'];
   const picks = fc.tuple(fc.nat(), fc.nat(), fc.nat());
   const property = fc.property(steps(kinds, fc.integer({ min: 100, max: 130 })), picks, (all, indexes) => {
     const { states } = play('set', all);
@@ -86,7 +94,7 @@ it.each([
   ['setex', 'expire', 100],
   ['setex', 'persist', undefined],
 ])('after %s, %s holds beside any changes of the value', async (first, what, deadlineMs) => {
-  const changes = steps(['append', 'keep', 'merge'], fc.constant(0));
+  const changes = steps(['append', 'keep', 'resolve', 'merge'], fc.constant(0));
   const property = fc.property(changes, fc.nat({ max: 5 }), REPLICA, (all, position, at) => {
     const { replicas } = play(first, all.toSpliced(position, 0, { what, at, other: 0, lifeMs: 96 - position }));
     expect(deadlineMsOf(winner(replicas.reduce(mergeRecords), 50))).toBe(deadlineMs);
@@ -112,4 +120,35 @@ it.each(['set', 'keep'])('after %s and a change, an EXPIRE holds although the hy
 it('a value that was written with KEEPTTL does not expire with a later sibling', () => {
   const { replicas } = play('keep', [{ what: 'expiringSibling', at: 0, lifeMs: 10 }]);
   expect([5, 50].map((nowMs) => siblings(replicas[0], nowMs).length)).toEqual([2, 1]);
+});
+
+it.each([
+  ['resolveFor', 904],
+  ['resolveForever', undefined],
+  ['expire', 904],
+  ['persist', undefined],
+])('resolving siblings keeps the lifetime that a concurrent %s has extended', (what, deadlineMs) => {
+  const { replicas } = play('setex', [
+    { what, at: 0, lifeMs: 900 },
+    { what: 'resolve', at: 1 },
+    { what: 'merge', at: 0, other: 1 },
+    { what: 'resolve', at: 0 },
+  ]);
+  expect(siblings(replicas[0], 50).map(deadlineMsOf)).toEqual([deadlineMs]);
+});
+
+it.each([
+  ['before', ['keepingSibling', 'resolve']],
+  ['after', ['resolve', 'keepingSibling']],
+])('a value from a node without the key, written %s another, does not remove the deadline', (_, order) => {
+  const written = (base, member, operation, nowMs) => {
+    const dot = { actor: makeActor({ memberNumber: member, tenureHigh: 0, tenureLow: 1 }), counter: nowMs };
+    const stamp = () => ({ dot, hybridTime: hybridTimeOf(nowMs) });
+    return applyOperation(base, operation, { stamp, nowMs, valueBytesMax: 99, hasDeadlineOrigins: true }).record;
+  };
+  const first = written(undefined, 0, OPERATIONS.setex(500), 1);
+  const atFallback = written(undefined, 1, OPERATIONS.keepingSibling(), 2 + order.indexOf('keepingSibling'));
+  const atOwner = written(first, 0, OPERATIONS.resolve(0, first), 2 + order.indexOf('resolve'));
+  const merged = mergeRecords(atOwner, atFallback);
+  expect(siblings(written(merged, 0, OPERATIONS.resolve(0, merged), 4), 5).map(deadlineMsOf)).toEqual([500]);
 });
