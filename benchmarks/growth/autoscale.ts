@@ -18,17 +18,16 @@ import { Observer } from './observer.ts';
 
 const HELP = `npm run bench -- autoscale [flags]
   --share N    of a core for each node; 0 sets no limit (default 0.3)
-  --load N     the peak, as a part of the most that three nodes serve, half of it writes (default 0.6)
+  --load N     the peak, as a part of the most that three nodes serve, half of it writes (default 0.85)
   --busy N     the peak in requests a second, in place of --load
-  --calm N     requests a second at first and in the end (default: a thirtieth of the most)
-  --cpu N      the autoscaler's --cpu-percent (default: its own, or 30 if the nodes have no limit)
+  --calm N     requests a second at first and in the end (default: 0.3 of the most)
+  --cpu N      the autoscaler's --cpu-percent (default: none, or 30 if the nodes have no limit)
   --keys N     of 200 bytes each (default 100000)
   --port N     the first of eleven ports (default 7479)
-It ends with code 1 when a request failed, something is lost, or no node came and went.`;
+It ends with code 1 when a request failed, something is lost, a node came too early, or none came and went.`;
 
 const NODES_MAX = 4;
-/** Small batches make a request dear, so an idle cluster needs a load far below the peak. */
-const CALM_LOAD = 1 / 30;
+const CALM_LOAD = 0.3;
 /** Nodes that share the cores of a small machine cannot reach the autoscaler's default. */
 const UNLIMITED_CPU_PERCENT = '30';
 const VALUE_BYTES = 200;
@@ -41,7 +40,7 @@ const OWN_PORT = 8;
 const { values: flags } = parseArgs({
   options: {
     share: { type: 'string', default: '0.3' },
-    load: { type: 'string', default: '0.6' },
+    load: { type: 'string', default: '0.85' },
     busy: { type: 'string' },
     calm: { type: 'string' },
     cpu: { type: 'string' },
@@ -83,6 +82,8 @@ async function measure(
     load.rate = calm;
     load.begin(clients);
     await sleep(CALM_MS);
+    if (scaler.lines.some((line) => line.includes('wanted')))
+      throw new Error(`a node was wanted at ${calm} requests a second`);
     load.rate = busy;
     report(`${busy} requests a second`);
     await scaler.line('auto-1 joins');
@@ -100,7 +101,7 @@ async function measure(
     scaler.child.kill('SIGTERM');
     await scaler.ended;
     shares?.release();
-    console.error(scaler.lines.filter((line) => /wanted|can leave/.test(line)).join('\n'));
+    console.error(scaler.lines.filter((line) => /wanted|can leave|well/.test(line)).join('\n'));
   }
   observer.end();
   const missing = await load.missing(clients[1] as Redis);

@@ -95,6 +95,7 @@ export async function startNode(
     workedMs: () => turns.workedMs,
     relieveMemory: () => garbage.relieve(),
     idleMs: () => turns.idleMs,
+    turns: () => turns.count,
     doing: pauses.doing.bind(pauses),
     warmUp: async (work) => (await import('./warm-up/scratch-cluster.ts')).runScratchCluster(runtime, work),
     ...(waitsToJoin !== undefined && { waitsToJoin }),

@@ -1,11 +1,14 @@
 /** Computes from the members' load how many members there should be. Pure. */
+import { capacityOf } from './capacity.ts';
 import { cpuLoad, type MemberLoad } from './load.ts';
 
 export interface Limits {
   readonly nodesMin: number;
   readonly nodesMax: number;
-  /** In percent of a member's CPU limit, or of one core if that is less. */
-  readonly cpuPercent: number;
+  /** In percent of the cluster's capacity. */
+  readonly loadPercent: number;
+  /** In percent of a member's CPU limit, or of one core if that is less. It replaces `loadPercent`. */
+  readonly cpuPercent?: number | undefined;
   /** Undefined if more nodes do not add disk space. */
   readonly diskPercent: number | undefined;
   /** Undefined means no limit on latency. */
@@ -19,12 +22,12 @@ export interface Advice {
   readonly reasons: readonly string[];
 }
 
-export const DEFAULT_LIMITS = { cpuPercent: 60, diskPercent: 70 } as const;
+export const DEFAULT_LIMITS = { loadPercent: 60, diskPercent: 70 } as const;
 /**
  * A member leaves only if the others then stay within this share of their limits. Otherwise it would soon be needed
  * again.
  */
-const CALM_SHARE = 0.7;
+const CALM_SHARE = 0.8;
 
 interface Demand {
   /** How many nodes it takes, as a fraction. */
@@ -57,20 +60,26 @@ export function advise(loads: readonly MemberLoad[], limits: Limits): Advice {
   return { action: 'none', nodes: 0, reasons };
 }
 
-function demandsOf(loads: readonly MemberLoad[], { cpuPercent, diskPercent, p99Ms }: Limits): readonly Demand[] {
-  const count = loads.length;
-  const sum = (numberOf: (load: MemberLoad) => number): number =>
-    loads.reduce((total, load) => total + numberOf(load), 0);
-  const busy = sum(cpuLoad);
-  const capacity = loads.some(({ cpuLimitCores = 1 }) => cpuLimitCores < 1) ? 'its available CPU' : 'a core';
-  const demands: Demand[] = [
-    {
-      nodes: (busy * 100) / cpuPercent,
-      reason: `a node keeps ${percent(busy / count)} of ${capacity} busy; the limit is ${cpuPercent} %`,
-    },
-  ];
+function demandOfRequests(loads: readonly MemberLoad[], { loadPercent, cpuPercent }: Limits): Demand {
+  if (cpuPercent === undefined) {
+    const { used } = capacityOf(loads);
+    const reason = `the cluster uses ${percent(used)} of its capacity; the limit is ${loadPercent} %`;
+    return { nodes: (loads.length * used * 100) / loadPercent, reason };
+  }
+  const busy = loads.reduce((total, load) => total + cpuLoad(load), 0);
+  const available = loads.some(({ cpuLimitCores = 1 }) => cpuLimitCores < 1) ? 'its available CPU' : 'a core';
+  const reason = `a node keeps ${percent(busy / loads.length)} of ${available} busy; the limit is ${cpuPercent} %`;
+  return { nodes: (busy * 100) / cpuPercent, reason };
+}
+
+function demandsOf(loads: readonly MemberLoad[], limits: Limits): readonly Demand[] {
+  const [count, { diskPercent, p99Ms }] = [loads.length, limits];
+  const demands = [demandOfRequests(loads, limits)];
   if (diskPercent !== undefined) {
-    const full = sum(({ dataBytes, freeBytes }) => dataBytes / Math.max(1, dataBytes + freeBytes));
+    const full = loads.reduce(
+      (sum, { dataBytes, freeBytes }) => sum + dataBytes / Math.max(1, dataBytes + freeBytes),
+      0,
+    );
     const reason = `the data takes ${percent(full / count)} of the available space; the limit is ${diskPercent} %`;
     demands.push({ nodes: (full * 100) / diskPercent, reason });
   }

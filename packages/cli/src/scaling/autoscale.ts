@@ -89,6 +89,7 @@ export class Autoscaler {
     this.#limits = {
       nodesMin: settings['nodes-min'],
       nodesMax: settings['nodes-max'],
+      loadPercent: settings['load-percent'],
       cpuPercent: settings['cpu-percent'],
       // All nodes on this machine share its disk.
       diskPercent: settings.provisioner === undefined ? undefined : settings['disk-percent'],

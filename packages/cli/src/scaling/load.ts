@@ -14,6 +14,8 @@ export interface MemberLoad {
   /** Cores that its process may use. Undefined if its release does not report them. */
   readonly cpuLimitCores?: number | undefined;
   readonly requestsPerSecond: number;
+  /** Turns of its event loop. 0 if its release does not report them. */
+  readonly turnsPerSecond: number;
   /** 99 % of its commands took no longer; undefined: there were too few to tell. */
   readonly p99Ms: number | undefined;
   readonly dataBytes: number;
@@ -26,6 +28,7 @@ interface Sample {
   readonly cpuSeconds: number;
   readonly cpuLimitCores: number | undefined;
   readonly commands: number;
+  readonly turns: number;
   /** The number of commands by upper bound of their duration, in µs. */
   readonly times: ReadonlyMap<number, number>;
   readonly dataBytes: number;
@@ -80,6 +83,7 @@ async function takeSample(connection: Connection): Promise<Sample> {
     readonly engine: { readonly tableBytes: number; readonly spaceFreeBytes: number };
     readonly clients: { readonly commandsProcessed: number };
     readonly cpuLimitCores?: number;
+    readonly turns?: number;
   };
   const info = String(await connection.command('INFO', 'cpu'));
   return {
@@ -87,6 +91,7 @@ async function takeSample(connection: Connection): Promise<Sample> {
     cpuSeconds: numberIn(info, 'used_cpu_sys') + numberIn(info, 'used_cpu_user'),
     cpuLimitCores: stats.cpuLimitCores,
     commands: stats.clients.commandsProcessed,
+    turns: stats.turns ?? 0,
     times: timesOf(await connection.command('LATENCY', 'HISTOGRAM')),
     dataBytes: stats.engine.tableBytes,
     freeBytes: stats.engine.spaceFreeBytes,
@@ -124,6 +129,7 @@ function between({ id, zone }: MemberOfRing, before: Sample, after: Sample): Mem
     cores: grown(after.cpuSeconds, before.cpuSeconds) / seconds,
     cpuLimitCores: after.cpuLimitCores,
     requestsPerSecond: grown(after.commands, before.commands) / seconds,
+    turnsPerSecond: grown(after.turns, before.turns) / seconds,
     p99Ms: p99Of(new Map([...after.times].map(([time, count]) => [time, grown(count, before.times.get(time) ?? 0)]))),
     dataBytes: after.dataBytes,
     freeBytes: after.freeBytes,

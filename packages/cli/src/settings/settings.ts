@@ -124,15 +124,21 @@ export const autoscaleSettings = {
     defaultValue: 3,
   },
   nodesMax: { ...wholeNumber(1, 1000, 'count', 'maximum number of members'), defaultValue: 6 },
-  cpuPercent: {
+  loadPercent: {
     ...wholeNumber(
       1,
       100,
       'percent',
-      'CPU use of a node above which nodes are added, in percent of a core or of a lower CPU limit',
+      "use of the cluster's estimated capacity, in percent, above which nodes are added",
     ),
     defaultValue: 60,
   },
+  cpuPercent: wholeNumber(
+    1,
+    100,
+    'percent',
+    'go by CPU use instead of capacity: nodes are added above this percentage of a core, or of a lower CPU limit',
+  ),
   diskPercent: {
     ...wholeNumber(1, 95, 'percent', 'disk use, in percent, above which nodes are added; with --provisioner only'),
     defaultValue: 70,

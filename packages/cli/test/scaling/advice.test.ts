@@ -1,13 +1,21 @@
 import { expect, test } from 'vitest';
 import { advise, type Limits, memberToLeave } from '../../src/scaling/advice.ts';
+import { capacityOf } from '../../src/scaling/capacity.ts';
 import type { MemberLoad } from '../../src/scaling/load.ts';
 
 const GIB = 1024 ** 3;
-const limits: Limits = { nodesMin: 3, nodesMax: 6, cpuPercent: 60, diskPercent: 70, p99Ms: 20 };
+const limits: Limits = { nodesMin: 3, nodesMax: 6, loadPercent: 60, cpuPercent: 60, diskPercent: 70, p99Ms: 20 };
 
 function members(count: number, load: Partial<MemberLoad> = {}): readonly MemberLoad[] {
   return Array.from({ length: count }, (_, index) => ({
-    ...{ id: `node-${index + 1}`, zone: undefined, cores: 0.01, requestsPerSecond: 0, p99Ms: undefined },
+    ...{
+      id: `node-${index + 1}`,
+      zone: undefined,
+      cores: 0.01,
+      requestsPerSecond: 0,
+      turnsPerSecond: 0,
+      p99Ms: undefined,
+    },
     ...{ dataBytes: GIB, freeBytes: 9 * GIB, ...load },
   }));
 }
@@ -35,6 +43,35 @@ test('a saturated main thread is a full load on a large machine, and on a node t
     action: 'join',
     nodes: 2,
     reasons: ['a node keeps 100 % of a core busy; the limit is 60 %'],
+  });
+});
+
+const byCapacity = { ...limits, cpuPercent: undefined };
+
+/** A node with a third of a core, which serves 1120 requests a second at its peak. */
+function measured(count, peakShare, cpuShare, turnsPerSecond) {
+  const requestsPerSecond = (3 * 1120 * peakShare) / count;
+  return members(count, { cores: cpuShare / 3, cpuLimitCores: 1 / 3, requestsPerSecond, turnsPerSecond });
+}
+
+test('a busy CPU with small batches is no reason to grow, and one with large batches is', () => {
+  expect(advise(measured(3, 0.3, 0.79, 1128), byCapacity).action).toBe('none');
+  expect(advise(measured(4, 0.3, 0.75, 1100), byCapacity).action).toBe('leave');
+  expect(advise(measured(3, 0.85, 0.93, 685), byCapacity)).toEqual({
+    action: 'join',
+    nodes: 1,
+    reasons: ['the cluster uses 70 % of its capacity; the limit is 60 %'],
+  });
+  expect(capacityOf(measured(3, 0.3, 0.79, 1128)).spareRequestsPerSecond).toBe(2200);
+});
+
+test('few large requests use the capacity too, and so does the CPU of a member that reports no turns', () => {
+  const scripts = members(3, { cores: 0.9, requestsPerSecond: 50, turnsPerSecond: 450 });
+  expect(advise(scripts, byCapacity).action).toBe('join');
+  expect(capacityOf(members(3, { cores: 0.9 })).used).toBeCloseTo(0.9);
+  expect(capacityOf(members(3, { cores: 0, turnsPerSecond: 20 }))).toEqual({
+    used: 0,
+    spareRequestsPerSecond: undefined,
   });
 });
 

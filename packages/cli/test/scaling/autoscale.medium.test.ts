@@ -85,7 +85,7 @@ test('a node is added when members with a small quota have used it up', async ()
   const lines: string[] = [];
   const stopping = new AbortController();
   await scale({ add: async () => {} }, stopping, (line) => lines.push(line) > 1 && stopping.abort());
-  expect(lines[1]).toMatch(/^one more node is wanted: a node keeps \d+ % of its available CPU busy/);
+  expect(lines[1]).toMatch(/^one more node is wanted: the cluster uses \d+ % of its capacity/);
 });
 
 test('a node that could not be removed is removed later (its machine was forgotten)', async () => {

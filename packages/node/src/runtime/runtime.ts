@@ -290,6 +290,8 @@ export interface Runtime {
    * no time.
    */
   readonly idleMs?: () => number;
+  /** How many turns the event loop has made. Absent if many nodes share it. */
+  readonly turns?: () => number;
   /**
    * Reports the work that begins now (a command, a message or a job), or '' when it has ended. stats/pause-watch.ts
    * uses this to explain pauses of the event loop. Absent if many nodes share a process. Passing `nowMs` saves a clock

@@ -9,6 +9,8 @@ export interface MachineReport {
   readonly cpuUsedMs: number | undefined;
   /** This process's part of the node's CPU limit. */
   readonly cpuLimitCores: number | undefined;
+  /** The turns of the event loop since the process began. */
+  readonly turns: number | undefined;
   /** When this node last took part in a complete backup; 0 if it never has. */
   readonly lastBackupMs: number | undefined;
   /** Where the console listens. Undefined if it is off. */
@@ -23,6 +25,7 @@ export function machineReport({ config, runtime, checkpoints }: Granted<'backups
     maxMemoryBytes,
     cpuUsedMs: runtime.cpu?.usedMs(),
     cpuLimitCores: runtime.cpu?.limitCores(),
+    turns: runtime.turns?.(),
     lastBackupMs: ifReadable(() => checkpoints.lastBackupMs),
     console: port === 0 || config.console === 'no' ? undefined : { host, port, isSecure: config.tlsCertFile !== '' },
   };

@@ -21,6 +21,7 @@ const EXACT_FROM_MS = 2;
  * an idle process stays idle.
  */
 export class NodeEventLoop {
+  count = 0;
   readonly #ended: (turn: TurnOfLoop) => void;
   readonly #onTurn = (): void => this.#turn();
   #immediate = this.#next();
@@ -55,6 +56,7 @@ export class NodeEventLoop {
 
   #turn(): void {
     this.#immediate = this.#next();
+    this.count++;
     const { idleTime } = performance.nodeTiming;
     const nowMs = performance.now();
     const busyMs = Math.max(0, nowMs - this.#beganMs - (idleTime - this.#idleMs));

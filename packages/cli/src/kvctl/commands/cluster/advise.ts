@@ -2,6 +2,7 @@
 import { EXIT_CODES } from '../../../exit-codes.ts';
 import { formatTable } from '../../../output.ts';
 import { type Advice, advise, DEFAULT_LIMITS, memberToLeave } from '../../../scaling/advice.ts';
+import { type Capacity, capacityOf } from '../../../scaling/capacity.ts';
 import { cpuLoad, type MemberLoad, measureLoad } from '../../../scaling/load.ts';
 import type { ConnectionTarget } from '../../connection.ts';
 import { type CommandContext, print } from '../../context.ts';
@@ -22,9 +23,11 @@ export async function runAdvise(
   const limits = { ...DEFAULT_LIMITS, nodesMin: replicas, nodesMax: Number.POSITIVE_INFINITY, p99Ms: undefined };
   const advice = advise(loads, limits);
   const leaver = advice.action === 'leave' ? memberToLeave(loads) : undefined;
-  const value = { ...advice, ...(leaver !== undefined && { leaver }), members: loads };
+  const capacity = capacityOf(loads);
+  const value = { ...advice, ...(leaver !== undefined && { leaver }), capacity, members: loads };
   const isChanging = change !== undefined && change.state !== 'staged';
-  print(context, value, [...formatTable(rowsOf(loads)), ...inWords(advice, leaver), ...(isChanging ? [CHANGING] : [])]);
+  const words = [spareLine(capacity), ...inWords(advice, leaver), ...(isChanging ? [CHANGING] : [])];
+  print(context, value, [...formatTable(rowsOf(loads)), ...words]);
   return EXIT_CODES.ok;
 }
 
@@ -41,6 +44,12 @@ function rowsOf(loads: readonly MemberLoad[]): readonly (readonly string[])[] {
     load.cpuLimitCores?.toFixed(2) ?? '-',
   ]);
   return [['MEMBER', 'BUSY CORES', 'REQUESTS/S', '99 % WITHIN', 'DATA', 'DISK FREE', 'CPU', 'CPU LIMIT'], ...rows];
+}
+
+function spareLine({ spareRequestsPerSecond: spare }: Capacity): string {
+  if (spare === undefined) return 'the cluster is almost idle; run this under load to see how much more it could serve';
+  if (spare === 0) return 'the cluster serves as many requests as it can';
+  return `the cluster could serve about ${spare.toLocaleString('en-US')} more requests a second of this kind`;
 }
 
 function inWords({ action, nodes, reasons }: Advice, leaver: string | undefined): readonly string[] {
