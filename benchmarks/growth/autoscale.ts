@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
+import { capacityOf } from '../../packages/cli/src/scaling/capacity.ts';
+import { cpuLoad, measureLoad } from '../../packages/cli/src/scaling/load.ts';
 import { ElasticCluster } from '../../test/integration/support/elastic-cluster.ts';
 import { Program } from '../../test/integration/support/program.ts';
 import { SteadyLoad } from '../../test/integration/support/steady-load.ts';
@@ -22,6 +24,7 @@ const HELP = `npm run bench -- autoscale [flags]
   --busy N     the peak in requests a second, in place of --load
   --calm N     requests a second at first and in the end (default: 0.3 of the most)
   --cpu N      the autoscaler's --cpu-percent (default: none, or 30 if the nodes have no limit)
+  --estimates  only compare the estimate of the capacity in use with the real share, at several loads
   --keys N     of 200 bytes each (default 100000)
   --port N     the first of eleven ports (default 7479)
 It ends with code 1 when a request failed, something is lost, a node came too early, or none came and went.`;
@@ -30,6 +33,8 @@ const NODES_MAX = 4;
 const CALM_LOAD = 0.3;
 /** Nodes that share the cores of a small machine cannot reach the autoscaler's default. */
 const UNLIMITED_CPU_PERCENT = '30';
+const ESTIMATED_SHARES = [0.1, 0.3, 0.6, 0.85];
+const [SETTLE_MS, ESTIMATE_MS] = [2000, 6000];
 const VALUE_BYTES = 200;
 const CALM_MS = 20_000;
 /** The load goes on for this long after each change, so that late failures count too. */
@@ -44,6 +49,7 @@ const { values: flags } = parseArgs({
     busy: { type: 'string' },
     calm: { type: 'string' },
     cpu: { type: 'string' },
+    estimates: { type: 'boolean', default: false },
     keys: { type: 'string', default: '100000' },
     port: { type: 'string', default: '7479' },
     help: { type: 'boolean', default: false },
@@ -52,6 +58,23 @@ const { values: flags } = parseArgs({
 
 function connect(port: number): Redis {
   return new Redis({ host: '127.0.0.1', port }).on('error', () => {});
+}
+
+async function printEstimates(cluster: ElasticCluster, load: SteadyLoad, clients: Redis[], capacity: number) {
+  const members = [1, 2, 3].map((node) => ({ id: `${node}`, host: '127.0.0.1', port: cluster.portOf(node) }));
+  const rows: string[][] = [];
+  load.begin(clients);
+  for (const share of ESTIMATED_SHARES) {
+    load.rate = capacity * share;
+    await sleep(SETTLE_MS);
+    const loads = await measureLoad(members as never, { timeoutMs: 5000 }, ESTIMATE_MS);
+    const cpu = loads.reduce((sum, each) => sum + cpuLoad(each), 0) / loads.length;
+    rows.push([share, cpu, capacityOf(loads).used].map((each) => `${Math.round(100 * each)} %`));
+  }
+  await load.end();
+  for (const client of clients) client.disconnect();
+  console.log(table(['share of the peak rate', 'CPU load', 'estimate'], rows));
+  return [['failed requests', `${load.failures.length}`]];
 }
 
 async function measure(
@@ -64,6 +87,7 @@ async function measure(
   const clients = [1, 2, 3].map((node) => connect(cluster.portOf(node)));
   await load.fill(clients[0] as Redis);
   const capacity = await measureCapacity(load, clients, () => limitNodes(cluster, shares, [1, 2, 3]));
+  if (flags.estimates) return printEstimates(cluster, load, clients, capacity);
   const calm = Math.round(Number(flags.calm ?? capacity * CALM_LOAD));
   const busy = Math.round(Number(flags.busy ?? capacity * Number(flags.load)));
   console.log(`${shareClause(shares)}, a peak of ${busy} of at most ${capacity} requests a second`);

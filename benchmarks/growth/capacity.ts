@@ -3,9 +3,9 @@ import type { ElasticCluster } from '../../test/integration/support/elastic-clus
 import type { SteadyLoad, Store } from '../../test/integration/support/steady-load.ts';
 import type { CpuShares } from '../shared/cpu-shares.ts';
 
-const UNDER_WAY = 48;
-const WARM_UP_MS = 8000;
-const MEASURED_MS = 6000;
+const UNDER_WAY = 96;
+const WARM_UP_MS = 20_000;
+const MEASURED_MS = 15_000;
 
 /** The nodes must be running. */
 export function limitNodes(cluster: ElasticCluster, shares: CpuShares | undefined, nodes: readonly number[]): void {

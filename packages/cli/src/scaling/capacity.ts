@@ -9,7 +9,7 @@ import { cpuLoad, type MemberLoad } from './load.ts';
 
 /**
  * The fixed cost of a turn, in small requests of the cluster. A ratio does not depend on the machine's speed. It is fitted
- * to the runs in docs/manual/performance.md "Autoscaling".
+ * to reads and writes of 1 KB in both kinds of database. `npm run bench -- autoscale --estimates` checks it.
  */
 const TURN_COST_REQUESTS = 0.45;
 /** A turn's fixed cost is no higher than this. The rest of a longer turn is the work of large requests, or of peers. */

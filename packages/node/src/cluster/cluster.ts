@@ -104,7 +104,14 @@ export class Cluster implements Participant {
     });
     this.status = new MemberStatus(parts, () => this.membership, slow);
     const [{ clock }, { clients }] = [runtime, scheduler];
-    this.primaries = new PrimaryRamp({ self, clock, timers, clients, status: this.status, currentSlots: parts.currentSlots });
+    this.primaries = new PrimaryRamp({
+      self,
+      clock,
+      timers,
+      clients,
+      status: this.status,
+      currentSlots: parts.currentSlots,
+    });
     const reachable = (node: string): boolean => this.status.reachable(node);
     const shared = { self, now, run, nextStream, reachable, out: { send, wakeAt }, random: runtime.random };
     this.membership = new Membership({ ...shared, ...this.#gossipOptions() });

@@ -93,7 +93,8 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     lanesTo: (peer) => lanesFor(parts.transport.roundTripMs(peer)),
     throttle: parts.throttle,
     awaitsComparison: () => !copies.areInSync(0, SLOT_MAX),
-    areHintsMoving: (peer) => needs.now() < Math.max(currentSlots.hintsCameMs, handoff.deliveredMs(peer)) + HINTS_GAP_MS,
+    areHintsMoving: (peer) =>
+      needs.now() < Math.max(currentSlots.hintsCameMs, handoff.deliveredMs(peer)) + HINTS_GAP_MS,
     onCompared: (peer, sinceMs) => stable.compared(peer, sinceMs),
     onAgreed: ({ peer, fromSlot, toSlot, sinceMs }) => {
       // Empty replicas must not vouch for each other.

@@ -173,7 +173,8 @@ class LeaderExecutor extends Executor<PagedStore> {
   protected prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined {
     const { store } = this;
     const execution = this.#execution;
-    checkReservedKeys(spec, args);
+    // A script checks the keys of its commands itself.
+    if (!this.#isInScript) checkReservedKeys(spec, args);
     if (store.role !== 'primary') checkRole(execution.database, store.role, spec);
     const closer = this.services.closers[execution.database];
     if (closer !== undefined && spec.flags.includes('write'))
