@@ -98,7 +98,8 @@ describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () 
     await at(2).kvd.put('wishes', 'books');
     await expect.poll(() => reachableFrom(1)).toEqual([nameOf(1)]);
     await expect.poll(() => reachableFrom(2)).toEqual([nameOf(2), nameOf(3)]);
-    expect((await cluster.kvctl(2, 'status')).output).toContain('if n1 is still running, check the network to it');
+    // The wording depends on whether n1 is a suspect yet.
+    expect((await cluster.kvctl(2, 'status')).output).toMatch(/(is still running|this persists), check the network/);
     for (const number of cluster.numbers) exposeClientPort(cluster.portOf(number));
     for (const number of [1, 2]) {
       const { output } = await cluster.kvctl(number, 'status');

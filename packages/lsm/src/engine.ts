@@ -319,9 +319,9 @@ export class Engine implements AsyncDisposable {
   deleteRange(gte: Data, lt: Data, options?: WriteOptions): Promise<void>;
   deleteRange(range: KeyBounds, options?: WriteOptions): Promise<void>;
   deleteRange(first: Data | KeyBounds, second?: Data | WriteOptions, options?: WriteOptions): Promise<void> {
-    if (typeof first === 'string' || isBytes(first))
-      return this.#write(() => this.#batch.clear().deleteRange(first, second as Data), options);
-    return this.#write(() => this.#deletionOf(first), second as WriteOptions | undefined);
+    if ([first, second].some((each) => typeof each === 'string' || isBytes(each)))
+      return this.#write(() => this.#batch.clear().deleteRange(first as Data, second as Data), options);
+    return this.#write(() => this.#deletionOf(first as KeyBounds), second as WriteOptions | undefined);
   }
 
   /** A stored range delete has an end, so an open range ends at the last key that exists now. */
