@@ -118,10 +118,10 @@ describe('options that a call does not have', () => {
     for (const wrong of [true, 'sync', () => {}])
       await expect(engine.put(key(1), text('v'), wrong as never)).rejects.toThrow('must be an object with durability');
     await expect(async () => engine.get(key(1), options({ fillCache: false }))).rejects.toThrow(code('LSM_OPTIONS'));
-    expect(() => engine.cursor(options({ prefix: 'k' }))).toThrow(code('LSM_OPTIONS'));
+    expect(() => engine.cursor(options({ keyEncoding: 'utf8' }))).toThrow(code('LSM_OPTIONS'));
     await expect(
       engine
-        .iterate(options({ prefix: 'k' }))
+        .iterate(options({ keyEncoding: 'utf8' }))
         [Symbol.asyncIterator]()
         .next(),
     ).rejects.toThrow('prefix');
