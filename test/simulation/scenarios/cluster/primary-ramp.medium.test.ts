@@ -103,6 +103,22 @@ test.each(SEEDS)('no count is lost or given twice while slots move (seed %i)', a
     expect(counts.toSorted((a, b) => a - b)).toEqual(counts.map((_, i) => i + 1));
 });
 
+test('a node takes no slot back while hints keep arriving', async () => {
+  const [entry, , mover] = await boot(1);
+  const all = routedTo(mover, entry);
+  const { cluster, parts, quorum } = runningOf(mover);
+  const header = quorum.machines.ids.header(1000);
+  const hints = { kind: 'replicate', stream: 1, header, purpose: 'handoff', durability: 'sync', items: [] };
+  for (let second = 0; second < 10; second++) {
+    runningOf(entry).parts.transport.send(mover.id, hints);
+    await scenario.wait(1000);
+    if (second === 0) cluster.driver.run(() => cluster.primaries.takeOver());
+  }
+  expect(parts.currentSlots.hintsCameMs).toBeGreaterThan(0);
+  expect(routedTo(mover, entry)).toBe(0);
+  expect((await stepsOf(mover, entry)).at(-1)).toBe(all);
+});
+
 test('a node without load hands nothing over', async () => {
   const [entry, , mover] = await boot(1);
   const all = routedTo(mover, entry);
