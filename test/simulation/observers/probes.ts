@@ -19,7 +19,6 @@ export const PROBES: readonly string[] = [
   'home-moved',
   'slot-fetched-for-remote-decision',
   'table-ingested',
-  'delivered-hint-unreadable',
   'first-use-after-flush',
   'identity-asked-again',
   'tenure-lost',

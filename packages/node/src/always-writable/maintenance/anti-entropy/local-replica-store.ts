@@ -51,7 +51,6 @@ export interface LocalReplicaStoreDependencies
   extends Omit<ReplicaParts, 'scheduler' | 'clock' | 'summaries' | 'rules'> {
   readonly background: BackgroundGroup;
   readonly replica: Replica;
-  readonly probe?: (name: string) => void;
   /**
    * Set if the directory was an old copy, otherwise 0. Data from before this time that is kept here for other nodes has
    * since been deleted, or they already have it.
@@ -264,7 +263,6 @@ export class LocalReplicaStore implements ReplicaStore {
       }
     } catch (error) {
       // They cannot be read: they stay, and are delivered again.
-      this.#deps.probe?.('delivered-hint-unreadable');
       return end(error as Error);
     }
     this.#deps.engine.commit(batch, 'os', end);
