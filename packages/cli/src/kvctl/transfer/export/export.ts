@@ -257,17 +257,17 @@ async function* untilSiblings(keys: AsyncIterable<KeyData>): AsyncGenerator<KeyD
 }
 
 function inPages(data: KeyData): StoredKey {
-  return {
-    ...data,
-    async *pages() {
-      let count = 0;
-      for (const page of chunksOf(data.elements())) {
-        // Ctrl-C and the pings that keep the checkpoints need turns, and writes to standard output may be synchronous.
-        if (count++ > 0) await nextTurn();
-        yield page;
-      }
-    },
-  };
+  const { database, key, type, expiresAtMs } = data;
+  return { database, key, type, expiresAtMs, pages: () => pagesOf(data) };
+}
+
+async function* pagesOf(data: KeyData): ReturnType<StoredKey['pages']> {
+  let count = 0;
+  for (const page of chunksOf(data.elements())) {
+    // Ctrl-C and the pings that keep the checkpoints need turns, and writes to standard output may be synchronous.
+    if (count++ > 0) await nextTurn();
+    yield page;
+  }
 }
 
 async function* asRdb(

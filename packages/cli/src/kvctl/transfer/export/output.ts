@@ -13,6 +13,8 @@ import type { Terminal } from '../../../terminal.ts';
 
 const OWNER_ONLY = 0o600;
 const OTHERS = 0o007;
+/** A write for each key would take several times as long as reading and encoding it. */
+const BLOCK_BYTES = 256 * 1024;
 /** The first Ctrl-C ends the chunks with an error. */
 const ENDING_SIGNALS = ['SIGTERM', 'SIGHUP'] as const;
 
@@ -22,14 +24,28 @@ export async function writeExport(
   path: string | undefined,
   terminal: Terminal,
 ): Promise<boolean> {
-  if (path !== undefined) return writeFile(path.endsWith('.gz') ? compressed(chunks) : chunks, path).then(() => true);
+  const blocks = inBlocks(chunks);
+  if (path !== undefined) return writeFile(path.endsWith('.gz') ? compressed(blocks) : blocks, path).then(() => true);
   terminal.keepOutputPrivate?.();
-  for await (const chunk of chunks) {
-    terminal.outRaw?.(chunk);
+  for await (const block of blocks) {
+    terminal.outRaw?.(block);
     await terminal.drained?.();
     if (terminal.isGone) return false;
   }
   return true;
+}
+
+async function* inBlocks(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const held: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    held.push(chunk);
+    bytes += chunk.length;
+    if (bytes < BLOCK_BYTES) continue;
+    yield Buffer.concat(held.splice(0));
+    bytes = 0;
+  }
+  if (bytes > 0) yield Buffer.concat(held);
 }
 
 /** The pipeline passes an error of the chunks on to the reader of its result. */
