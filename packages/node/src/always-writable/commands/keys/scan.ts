@@ -50,12 +50,17 @@ function scanFrom(call: Call, start: Pick<PageWanted, 'place' | 'onlyConflicts'>
   const found: Buffer[] = [];
   let left = options.count;
   let pages = 0;
+  const limit = Math.min(options.count, PAGE_MAX);
+  // Filtering at the owners is several times faster, but their pages then hide how many keys were deleted ones. The
+  // first call counts only live keys, so that it returns all of a small database, as Redis does.
+  const isFirstCall = start.place.slot === 0 && start.place.after.length === 0;
+  const pattern = isFirstCall ? undefined : options.match?.pattern;
   const more = (page: KeyPage): boolean => {
     for (const { key, type } of page.matching) if ((options.type ?? type) === type) found.push(key);
-    left -= page.keys.length;
+    left -= pattern === undefined ? page.keys.length : limit;
     return left > 0 && ++pages < PAGES_MAX;
   };
-  const wanted = { ...start, limit: Math.min(options.count, PAGE_MAX), match: options.match };
+  const wanted = { ...start, limit, match: options.match, pattern };
   walkPages(call, wanted, more, (next) => {
     const cursor = cursorOf(next);
     if (next !== undefined && readCursor(Buffer.from(cursor))?.mark)

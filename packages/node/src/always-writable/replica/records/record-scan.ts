@@ -184,7 +184,9 @@ function firstKey(range: ScanRange): Buffer {
 
 /** Whether the key is a record of the slot, in the requested database and generation. */
 function isWithin(key: Buffer, start: Buffer): boolean {
-  return key.length > start.length && key.compare(start, 0, start.length, 0, start.length) === 0;
+  // A loop over these few bytes costs less than a call of `compare`.
+  for (let at = 0; at < start.length; at++) if (key[at] !== start[at]) return false;
+  return key.length > start.length;
 }
 
 /** The key prefix of the slot's records in the requested database and generation. */

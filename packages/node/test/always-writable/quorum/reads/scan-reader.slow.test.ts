@@ -63,6 +63,23 @@ describe('SCAN', () => {
     expect(scanAll(cluster, ['n2'], ['TYPE', 'hash'])).toEqual([]);
   });
 
+  it('with MATCH, returns a small database in one call although most of its keys are deleted', async () => {
+    const cluster = await DriverCluster.start(3);
+    const [kept, deleted] = [names(5, 'kept'), names(100, 'deleted')];
+    put(cluster, 'n1', ...kept, ...deleted);
+    say(cluster, 'n1', new Session(), 'DEL', ...deleted);
+    const [cursor, keys] = say(cluster, 'n2', new Session(), 'SCAN', '0', 'MATCH', 'user:*') as [string, Buffer[]];
+    expect([cursor, keys.map(String).sort()]).toEqual(['0', kept]);
+  });
+
+  it('with MATCH, finds each key through any nodes, while the owners leave out the others', async () => {
+    const cluster = await DriverCluster.start(3);
+    const wanted = [...names(30, '{one slot}'), ...names(30)].filter((key) => key.endsWith('7'));
+    put(cluster, 'n1', ...names(30, '{one slot}'), ...names(30));
+    const found = scanAll(cluster, ['n1', 'n2', 'n3'], ['MATCH', '*7', 'COUNT', '4']);
+    expect(found.sort()).toEqual(wanted.sort());
+  });
+
   it('goes on at any node, also one that never saw the cursor, through a slot of many keys', async () => {
     const cluster = await DriverCluster.start(3);
     const keys = names(45, '{one slot}');
