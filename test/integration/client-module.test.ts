@@ -128,6 +128,13 @@ test.each([
   expect(await kvd.with({ r: 3 }).mGet(['n:a', 'n:hidden', 'other'])).toEqual(['[1,2]', '[2]', '[2]']);
   await kvd.with().zAdd('ranks', { value: 'a', score: 1.5 });
   expect(await kvd.with().zRangeWithScores('ranks', 0, -1)).toEqual([{ value: 'a', score: 1.5 }]);
+  const raise = (options) => kvd.multi(options).zIncrBy('{ranks}', 2.5, 'a').incr('{ranks}:n').exec();
+  const requestId = crypto.randomUUID();
+  expect([await raise({ requestId }), await raise({ requestId }), await raise()]).toEqual([
+    [2.5, 1],
+    [2.5, 1],
+    [5, 2],
+  ]);
 });
 
 test.each([{}, { minimizeConnections: true }, { defaults: { disableOfflineQueue: true } }])(

@@ -12,7 +12,7 @@ export type { SessionChange, SessionSettings } from './consistency-commands.ts';
 export type { ExplainedReplica, ExplainedRequest, ExplainedStep, Explanation } from './explain-command.ts';
 export type { Keyspace, KeyspaceChange, KeyspaceChanged, KeyspaceTarget } from './keyspace-commands.ts';
 /** @public */
-export { type KvdClient, kvdClient, type RedisCommands } from './kvd-client.ts';
+export { type KvdClient, kvdClient, type RedisCommands, type Transaction } from './kvd-client.ts';
 /** @public */
 export { KvdError, type KvdErrorCode } from './kvd-error.ts';
 /** @public */

@@ -6,14 +6,22 @@
 import { type RequestOptions, withWords } from './consistency.ts';
 import { type SessionChange, singleChanges } from './consistency-commands.ts';
 import { HeldSession } from './held-session.ts';
+import type { KvdError } from './kvd-error.ts';
 import { kvdModule } from './kvd-module.ts';
 import { checkOptions } from './option-rules.ts';
 import type { CommandName, CommandSignature } from './redis-client.ts';
 import { RETRY_RULES, type RetryOptions, resolveRetries } from './retries.ts';
-import { type AnyClient, Sender } from './sender.ts';
+import { type AnyClient, type Invocation, type RunOptions, Sender } from './sender.ts';
 
 /** The client's own methods for Redis commands, with their arguments and reply types. */
 export type RedisCommands<Client> = Pick<Client, keyof Client & CommandName>;
+
+/** Each command is added to the transaction, and returns it. A command that fails within it has a KvdError in place of its reply. */
+export type Transaction<Client, Replies extends readonly unknown[] = []> = {
+  readonly [Name in keyof RedisCommands<Client>]: Client[Name] extends (...args: infer Args) => Promise<infer Reply>
+    ? (...args: Args) => Transaction<Client, [...Replies, Reply | KvdError]>
+    : never;
+} & { exec(): Promise<Replies> };
 
 /** The type mapping that `withTypeMapping` has given a client, as far as it affects the replies of kvd's commands. */
 type MappingOf<Client> = Client extends { get(key: string): Promise<Buffer | null> }
@@ -32,6 +40,8 @@ type OwnCommands<Client> = {
 export type KvdClient<Client> = OwnCommands<Client> & {
   /** Returns the Redis commands, to be sent with these options: `kvd.with({ w: 3 }).set('invoice', 'paid')`. */
   with(options?: RequestOptions): RedisCommands<Client>;
+  /** Begins a transaction: `await kvd.multi().decrBy('{a}:1', 5).incrBy('{a}:2', 5).exec()`. */
+  multi(options?: RequestOptions): Transaction<Client>;
   /** Changes the session on all connections of the client, including those that it opens later. */
   setSession(change: SessionChange): Promise<void>;
 };
@@ -49,6 +59,7 @@ export function kvdClient<Client extends AnyClient>(client: Client, options: Ret
   return {
     ...Object.fromEntries(own),
     with: (request: RequestOptions = {}) => redisCommands(sender, request),
+    multi: (request: RequestOptions = {}) => transaction(sender, request),
     // Repeating a change of the session does no harm, so it is retried like a read.
     setSession: async (change: SessionChange) => {
       for (const part of singleChanges(change))
@@ -60,15 +71,28 @@ export function kvdClient<Client extends AnyClient>(client: Client, options: Ret
 }
 
 function redisCommands(sender: Sender, request: RequestOptions): object {
-  const options = { before: withWords(request), hasId: request.requestId !== undefined };
-  return new Proxy(
-    {},
-    {
-      // With a method named `then`, the object would pass for a promise.
-      get: (_, name) =>
-        typeof name === 'string' && name !== 'then'
-          ? (...args: readonly unknown[]) => sender.run(name, args, options)
-          : undefined,
-    },
-  );
+  const options = runOptionsOf(request);
+  return anyMethod((name, args) => sender.run(name, args, options));
+}
+
+function transaction(sender: Sender, request: RequestOptions): object {
+  const options = runOptionsOf(request);
+  const calls: Invocation[] = [];
+  const self = anyMethod((name, args) => {
+    if (name === 'exec') return sender.runTransaction(calls, options);
+    calls.push([name, args]);
+    return self;
+  });
+  return self;
+}
+
+function runOptionsOf(request: RequestOptions): RunOptions {
+  return { before: withWords(request), hasId: request.requestId !== undefined };
+}
+
+function anyMethod(call: (name: string, args: readonly unknown[]) => unknown): object {
+  // With a method named `then`, the object would pass for a promise.
+  const get = (_: object, name: string | symbol) =>
+    typeof name === 'string' && name !== 'then' ? (...args: readonly unknown[]) => call(name, args) : undefined;
+  return new Proxy({}, { get });
 }

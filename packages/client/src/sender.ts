@@ -1,5 +1,6 @@
 /** Runs commands on any kind of node-redis client, with its key prefix, with request ids and with typed errors. */
 import { Buffer } from 'node:buffer';
+import { KvdError, kvdErrorOf } from './kvd-error.ts';
 import { BYTES } from './option-rules.ts';
 import { type Command, loadDefinitions, type RedisArgument, type TypeMapping } from './redis-client.ts';
 import { type Request, type RetryOptions, sendWithRetries } from './retries.ts';
@@ -23,6 +24,8 @@ interface ClientView {
   readonly options?: { readonly RESP?: 2 | 3 };
   readonly _options?: { readonly RESP?: 2 | 3 };
   sendCommand(...args: readonly unknown[]): Promise<unknown>;
+  withCommandOptions(options: CommandOptions): ClientView;
+  multi(): { addCommand(...args: readonly unknown[]): unknown; execAsPipeline(): Promise<unknown> };
   getRandomNode?(): unknown;
   nodeClient?(node: unknown): Promise<ClientView>;
   getMasterNode?(): unknown;
@@ -37,6 +40,18 @@ export interface RunOptions {
   readonly hasId?: boolean;
   /** Returns bulk strings as Buffers, whatever the client's type mapping is. */
   readonly asBytes?: boolean;
+}
+
+/** A definition or the name of a node-redis method, and the method's arguments. */
+export type Invocation = readonly [command: Command | string, args: readonly unknown[]];
+type Words = readonly RedisArgument[];
+
+interface Parsed {
+  readonly definition: Command;
+  readonly words: Words;
+  readonly firstKey: RedisArgument | undefined;
+  readonly isRead: boolean;
+  transform(reply: unknown): unknown;
 }
 
 /** Bulk strings have the type byte `$`. */
@@ -62,31 +77,66 @@ export class Sender {
 
   /** `command` is a definition, or the name of a node-redis method. Rejects with KvdError or TypeError. */
   async run(command: Command | string, args: readonly unknown[], options: RunOptions = {}): Promise<unknown> {
+    const typeMapping = options.asBytes ? AS_BYTES : this.#commandOptions.typeMapping;
+    const { definition, words, firstKey, isRead, transform } = await this.#parse([command, args], typeMapping);
+    const all = [...(options.before ?? []), ...words];
+    const isKeyed = firstKey !== undefined && options.takesNoId !== true;
+    const request: Request = {
+      kind: isRead ? 'read' : isKeyed ? 'write' : 'other',
+      hasId: options.hasId === true,
+      idNeedsNoMajority: definition === versionCommands.put || definition === versionCommands.del,
+      send: (id, timeout) =>
+        this.#send(withId(all, id), firstKey, { ...(typeMapping && { typeMapping }), ...this.#sooner(timeout) }),
+    };
+    return transform(await sendWithRetries(request, this.#retries));
+  }
+
+  /** Resolves with the replies, among them a KvdError for each command that has failed. Rejects like `run`. */
+  async runTransaction(calls: readonly Invocation[], options: RunOptions): Promise<unknown[]> {
+    const parsed = await Promise.all(calls.map((call) => this.#parse(call, this.#commandOptions.typeMapping)));
+    const firstKey = parsed.find((each) => each.firstKey !== undefined)?.firstKey;
+    const { before = [] } = options;
+    const rest = [...parsed.map(({ words }) => words), ['EXEC']];
+    const request: Request = {
+      kind: parsed.every(({ isRead }) => isRead) ? 'read' : firstKey === undefined ? 'other' : 'write',
+      hasId: options.hasId === true,
+      idNeedsNoMajority: false,
+      send: (id, timeout) => this.#sendTogether([withId([...before, 'MULTI'], id), ...rest], firstKey, timeout),
+    };
+    const replies = ((await sendWithRetries(request, this.#retries)) as unknown[]).at(-1) as unknown[] | null;
+    if (replies === null) throw new KvdError('CONTENDED', 'a watched key has changed, so the transaction has not run');
+    return parsed.map(({ transform }, i) => {
+      const reply = replies[i];
+      return reply instanceof Error ? kvdErrorOf(reply, true) : transform(reply);
+    });
+  }
+
+  async #parse([command, args]: Invocation, typeMapping: TypeMapping | undefined): Promise<Parsed> {
     const { commands, Parser, isRead } = await loadDefinitions();
     const definition = typeof command === 'string' ? commands[command] : command;
     if (definition?.parseCommand === undefined)
       throw new TypeError(`${command} is not a command of node-redis that can be sent with options`);
     const parser = new Parser(this.#client._keyPrefix);
     definition.parseCommand(parser, ...args);
-    const { firstKey } = parser;
-    const words = [...(options.before ?? []), ...parser.redisArgs];
+    const { firstKey, redisArgs: words } = parser;
     if (!words.every(BYTES.accepts)) throw new TypeError('each key, value and argument must be a string or a Buffer');
-    const typeMapping = options.asBytes ? AS_BYTES : this.#commandOptions.typeMapping;
-    const isKeyed = firstKey !== undefined && options.takesNoId !== true;
-    const request: Request = {
-      kind: isRead(definition, parser) ? 'read' : isKeyed ? 'write' : 'other',
-      hasId: options.hasId === true,
-      idNeedsNoMajority: definition === versionCommands.put || definition === versionCommands.del,
-      send: (id, timeout) =>
-        this.#send(withId(words, id), firstKey, { ...(typeMapping && { typeMapping }), ...this.#sooner(timeout) }),
-    };
     const { transformReply } = definition;
-    const transform =
+    const ofProtocol =
       typeof transformReply === 'object'
         ? transformReply[this.#protocol ?? (await this.#askProtocol())]
         : transformReply;
-    const reply = await sendWithRetries(request, this.#retries);
-    return transform === undefined ? reply : transform(reply, parser.preserve, typeMapping);
+    const transform = (reply: unknown): unknown =>
+      ofProtocol === undefined ? reply : ofProtocol(reply, parser.preserve, typeMapping);
+    return { definition, words, firstKey, isRead: isRead(definition, parser), transform };
+  }
+
+  /** A pipeline of node-redis goes over one connection, with no other command in between. */
+  #sendTogether(commands: readonly Words[], key: RedisArgument | undefined, timeoutMs?: number): Promise<unknown> {
+    const client = this.#client;
+    const pipeline = client.withCommandOptions({ ...this.#commandOptions, ...this.#sooner(timeoutMs) }).multi();
+    const routing = client.getMasterNode !== undefined ? [false] : client.nodeClient === undefined ? [] : [key, false];
+    for (const words of commands) pipeline.addCommand(...routing, [...words]);
+    return pipeline.execAsPipeline();
   }
 
   /** A pool and a Sentinel client do not show their options. HELLO returns a list in RESP2, and a map in RESP3. */

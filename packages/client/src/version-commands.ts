@@ -75,6 +75,8 @@ const put = {
     parser.pushKey(key);
     parser.push(value);
     pushContext(parser, options.context);
+    if ([options.ex, options.px, options.keepTtl || undefined].filter((each) => each !== undefined).length > 1)
+      throw new TypeError('pass only one of ex, px and keepTtl');
     if (options.ex !== undefined) parser.push('EX', String(options.ex));
     if (options.px !== undefined) parser.push('PX', String(options.px));
     if (options.keepTtl === true) parser.push('KEEPTTL');

@@ -36,6 +36,21 @@ test.each([NOID, NOREPLICAS, '-CLUSTERDOWN kvd: no deciders\r\n'])(
   },
 );
 
+test('a transaction is repeated with its id, and a failed command has an error in place of its reply', async () => {
+  const begun = ['+OK\r\n', '+QUEUED\r\n', '+QUEUED\r\n'];
+  const { kvd, sent } = await replying([...begun, UNCERTAIN, ...begun, '*2\r\n:5\r\n-WRONGTYPE no\r\n']);
+  const replies = await kvd.multi({ w: 3 }).incrBy('n', 5).rPush('l', 'a').exec();
+  expectTypeOf(replies).toEqualTypeOf<[number | KvdError, number | KvdError]>();
+  expect(replies).toEqual([5, expect.objectContaining({ code: 'WRONGTYPE' })]);
+  const attempt = ['KVD.WITH REQUEST id1 W 3 MULTI', 'INCRBY n 5', 'RPUSH l a', 'EXEC'];
+  expect(sent()).toEqual([...attempt, ...attempt]);
+});
+
+test('put takes only one lifetime', async () => {
+  const { kvd } = await replying([bulk('c')]);
+  await expect(kvd.put('k', 'v', { ex: 1, keepTtl: true })).rejects.toThrow('only one of ex, px and keepTtl');
+});
+
 test('put keeps its id after NOREPLICAS', async () => {
   const { kvd, sent } = await replying([NOREPLICAS, bulk('c')]);
   expect(await kvd.put('k', 'v', { keepTtl: true })).toBe('c');
