@@ -7,10 +7,12 @@
  * does; the second resets connections, as a firewall does.
  */
 import { connect, createServer } from 'node:net';
+import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { bucket, kvdClient, kvdModule } from '@kvd/client';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { scratchDirectory } from './support/migration.ts';
 import { NODE_HOST, nameOf, ProxiedCluster } from './support/proxied-cluster.ts';
 
 describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () => {
@@ -115,6 +117,33 @@ describe.runIf(process.platform === 'linux')('a cluster that is cut in two', () 
     await at(3).set('wishes', 'books, tea');
     await everywhere('wishes', ['books, tea']);
     expect((await cluster.kvctl(3, 'status')).output).not.toContain('siblings');
+  });
+
+  test('no tool silently drops a sibling of another type', async () => {
+    await wholeAgain();
+    cut(1, [2, 3], 'refuse');
+    await at(1).kvd.put('mixed', 'text', { w: 1, r: 1 });
+    await at(2).hSet('mixed', 'f', 'v');
+    await wholeAgain();
+    const listed = async () => (await cluster.kvctl(3, 'conflicts', 'mixed')).output;
+    await expect.poll(listed).toMatch(/types +the latest +mixed/);
+    await at(1).sendCommand('ACL SETUSER reader on >secret ~* +@read +@connection +select'.split(' '));
+    for (const number of cluster.numbers) exposeClientPort(cluster.portOf(number));
+    const place = scratchDirectory();
+    expect(await cluster.kvctl(1, 'backup', join(place, 'backup'))).toMatchObject({ code: 0 });
+    for (const args of [
+      ['export', '-o', join(place, 'keys')],
+      ['export', '-o', join(place, 'keys.rdb'), 'mix*'],
+      ['export', '-o', join(place, 'keys'), '--user', 'reader', '--password', 'secret'],
+      ['restore', join(place, 'backup'), '-n', '0', '--into', '1'],
+      ['database', 'copy', '0', '2'],
+    ]) {
+      const { code, output } = await cluster.kvctl(1, ...args);
+      expect([code, output]).toEqual([1, expect.stringMatching(/siblings of several types.*"mixed"/)]);
+      const again = args.map((arg) => ({ 1: '3', 2: '4' })[arg] ?? arg);
+      expect(await cluster.kvctl(1, ...again, '--drop-siblings')).toMatchObject({ code: 0 });
+    }
+    await at(1).del('mixed');
   });
 
   test('what both sides of a cut have counted adds up', async () => {

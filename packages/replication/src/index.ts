@@ -90,7 +90,7 @@ export {
   storageKey,
 } from './records/address.ts';
 export { decodeBundle, encodeBundle, isBundle, itemsOf, type Receipt, type WatchedState } from './records/bundle.ts';
-export { conflictUntilMs, hasConflict, valuesToCopy } from './records/conflict.ts';
+export { conflictUntilMs, hasConflict, hasSeveralTypes, valuesToCopy } from './records/conflict.ts';
 export { applyOperation, buildsOnHeld, restsOnHeld, UNCLEAR } from './records/operation.ts';
 export type { Applied, Stamp } from './records/operation-context.ts';
 export {

@@ -3,7 +3,7 @@
  * taken from the input, because pipelined commands arrive faster than they run.
  */
 import { type Command, errorOf, failure, NOTHING, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
-import { execSpec, whyNotInside } from '../commands/connection/multi-exec.ts';
+import { execSpec, isMultiWithOptions, NOT_BEGUN, whyNotInside } from '../commands/connection/multi-exec.ts';
 import { watchSpec } from '../commands/connection/watch-command.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { onOwnPort } from '../commands/sentinel/port-commands.ts';
@@ -65,6 +65,11 @@ export function resolveFor(services: DatabaseServices, session: Session, args: C
     return { ...resolved, refusal: failure(`EXECABORT Transaction discarded because of: ${why}`) };
   }
   if (resolved.name === 'watch' && queued === undefined) return resolveWatch(session, args, bytes, resolved);
+  const mayBegin = resolved.name === 'kvd.with' && (queued === undefined || queued === NOT_BEGUN);
+  if (mayBegin && isMultiWithOptions(services.commandTable, args)) {
+    session.queued = NOT_BEGUN;
+    return resolved;
+  }
   if (queued === undefined) return resolved;
   if (resolved.spec === undefined) abandon(session, queued);
   if (resolved.spec === undefined || ABOUT_IT.has(nameOf(args[0] as Buffer))) return resolved;
@@ -96,7 +101,7 @@ function takesMany(table: CommandTable, args: Command): boolean {
 
 /** Marks the transaction as broken. None of its commands will run, so their memory is released for other clients. */
 function abandon(session: Session, queued: QueuedCommands): void {
-  session.queued = { ...queued, commands: new PackedList(COMMAND), bytes: 0, isBroken: true };
+  if (!queued.isBroken) session.queued = { ...queued, commands: new PackedList(COMMAND), bytes: 0, isBroken: true };
 }
 
 /**

@@ -266,7 +266,7 @@ export interface KeyTransaction {
   /** Whether the caller needs the version that the key has right after the transaction. */
   readonly needsVersion?: boolean;
   /** If the key has been written since this version, nothing runs and there are no replies. */
-  readonly ifVersion?: Uint8Array;
+  readonly ifVersion?: Uint8Array | undefined;
 }
 
 export interface Copies {

@@ -29,6 +29,11 @@ export function followUpOf(request: NamedRequest): NamedRequest {
   return { ...request, token: request.token.toReversed() };
 }
 
+/** Returns the id for one of several numbered writes that the request makes to a key. */
+export function stepOf(request: NamedRequest, step: number): NamedRequest {
+  return { ...request, token: request.token.with(0, (request.token[0] as number) ^ step) };
+}
+
 /** Returns the command that makes the write of `key` and its companions take effect once. */
 export function onceCommand({ token, checksum, waitsOn }: NamedRequest, key: Buffer): Command {
   return [ONCE, requestKeyOf(waitsOn ?? key, token), checksum, waitsOn === undefined ? ALWAYS : UNLESS_EMPTY];

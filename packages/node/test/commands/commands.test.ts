@@ -174,8 +174,8 @@ describe('requests with an id', () => {
     ['KVD.WITH REQUEST', '-ERR syntax error'],
     [`KVD.WITH REQUEST ${'x'.repeat(65)} INCR k`, '-ERR kvd: REQUEST takes an id of 1 to 64 bytes'],
     [
-      'KVD.WITH REQUEST a MOVE k 1',
-      '-NOID kvd: MOVE is not one write of one database; nothing was done; send the command without REQUEST',
+      'KVD.WITH REQUEST a PUBLISH k 1',
+      '-NOID kvd: PUBLISH is not a write on keys; nothing was done; send the command without REQUEST',
     ],
     ['KVD.WITH REQUEST a INCR', "-ERR wrong number of arguments for 'incr' command"],
   ])('%.40s is an error', (words, reply) => {

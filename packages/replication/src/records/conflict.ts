@@ -1,20 +1,30 @@
 /**
  * A key has a conflict if KVD.GET shows several values, or a value that GET does not show. The second case is a write
- * behind a later delete or expiry. KVD.GET refuses a key with a collection or a JSON document among its siblings, so
- * such a key has no conflict: no command could show its values.
+ * behind a later delete or expiry. Collections of one type merge, and so do JSON documents. Siblings of several types
+ * are a conflict too, although KVD.GET refuses them.
  */
 import { equalBytes } from '../wire/encoding.ts';
 import { FOREVER_MS } from './deadline.ts';
 import { rankingTimeOf } from './joint-time.ts';
 import type { DottedRecord, LiveValue } from './record-types.ts';
-import { isString, siblings, winner } from './record.ts';
+import { isString, siblings, typeOfValue, winner } from './record.ts';
 
 /** Whether a reader finds a conflict in a key's record at `nowMs`. */
 export function hasConflict(record: DottedRecord, nowMs: number): boolean {
   const shown = siblings(record, nowMs);
   const [first] = shown;
-  if (first === undefined || !shown.every(isString)) return false;
+  if (first === undefined) return false;
+  if (!shown.every(isString)) return haveSeveralTypes(shown);
   return shown.length > 1 || !equalBytes(first.bytes, winner(record, nowMs)?.bytes);
+}
+
+/** Whether concurrent writes have given a key different types. Readers see only the latest type. */
+export function hasSeveralTypes(record: DottedRecord, nowMs: number): boolean {
+  return record.values.length > 1 && haveSeveralTypes(siblings(record, nowMs));
+}
+
+function haveSeveralTypes(values: readonly LiveValue[]): boolean {
+  return new Set(values.map(typeOfValue)).size > 1;
 }
 
 /**
@@ -34,11 +44,11 @@ export function conflictUntilMs(record: DottedRecord): number {
 
 /**
  * Returns the values of a conflict in the order in which a copy must write them, so that GET finds the same value in
- * the copy. Returns undefined if the key has no conflict, or if GET finds nothing.
+ * the copy. Returns undefined unless the key has a conflict of strings, and if GET finds nothing.
  */
 export function valuesToCopy(record: DottedRecord, nowMs: number): readonly LiveValue[] | undefined {
   const shown = winner(record, nowMs);
-  if (shown === undefined || !hasConflict(record, nowMs)) return undefined;
+  if (shown === undefined || !hasConflict(record, nowMs) || hasSeveralTypes(record, nowMs)) return undefined;
   const others = siblings(record, nowMs).toSorted((a, b) => rankingTimeOf(a) - rankingTimeOf(b));
   // A counter whose base lies behind a delete shows a total that is none of its siblings.
   const at = others.findLastIndex(({ bytes }) => equalBytes(bytes, shown.bytes));

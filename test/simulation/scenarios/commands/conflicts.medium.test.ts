@@ -74,7 +74,6 @@ const CASES: readonly (readonly [string, string, boolean])[] = [
   ['SET KEY a PX 12000', 'SET KEY b', false],
   ['INCR KEY', 'INCR KEY', false],
   ['DEL KEY; SADD KEY a', 'DEL KEY; SADD KEY b', false],
-  ['DEL KEY; SADD KEY a', 'SET KEY b', false],
   ['DEL KEY; JSON.SET KEY $ 1', 'DEL KEY; JSON.SET KEY $ 2', false],
 ];
 
@@ -101,6 +100,31 @@ test('after a partition, the listed keys are those that KVD.GET can resolve', as
   }
   await scenario.wait(500);
   expect([await scenario.listed(), await scenario.say('KVD.STATS CONFLICTS')]).toEqual([[], '{}']);
+  scenario.checkIndexes();
+});
+
+test('siblings of several types are listed, and no command copies just one of them', async () => {
+  const scenario = await Conflicts.start({ nodes: 3 });
+  const [a, b, c] = [0, 1, 2].map((i) => scenario.machine(i)) as [Machine, Machine, Machine];
+  await scenario.say('KVD.KEYSPACE SET PREFIX ulww RULE lww');
+  scenario.cut([a], [b, c]);
+  await scenario.wait(8000);
+  await scenario.say('SET u{1}hash a; SADD u{1}text a; JSON.SET u{1}list $ 1; SET ulww{1} a', a);
+  await scenario.wait(8000);
+  await scenario.say('HSET u{1}hash f b; SET u{1}text b; RPUSH u{1}list b; SADD ulww{1} b', b);
+  await scenario.heal();
+  const keys = ['u{1}hash', 'u{1}list', 'u{1}text'];
+  expect(await scenario.listed()).toEqual(keys);
+  for (const key of keys) {
+    for (const command of ['RENAME KEY u{1}', 'COPY KEY u{1}', 'COPY KEY u DB 2', 'MOVE KEY 2'])
+      expect(await scenario.say(command.replace('KEY', key)), command).toMatch(/siblings of several types/);
+    const [type, payload] = [await scenario.say(`TYPE ${key}`), await scenario.send(a, 'DUMP', key)];
+    await scenario.connect(a)(['RESTORE', key, '0', payload as Buffer, 'REPLACE']);
+    expect(await scenario.say(`RENAME ${key} u{1}; TYPE u{1}`)).toBe(type);
+  }
+  expect(await scenario.say('MOVE ulww{1} 2')).toBe('1');
+  await scenario.wait(500);
+  expect(await scenario.listed()).toEqual([]);
   scenario.checkIndexes();
 });
 

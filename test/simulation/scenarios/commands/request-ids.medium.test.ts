@@ -83,11 +83,60 @@ describe.each(Object.entries(KINDS))('%s', (_, settings) => {
     const { say } = await start(settings);
     await say(0, 'KVD.WITH REQUEST one INCRBY on 1');
     expect(await say(1, 'KVD.WITH REQUEST one INCRBY on 2')).toMatch(/ERR kvd: the request id was used for another/);
-    for (const line of ['MOVE on 5', 'PUBLISH news hello'])
-      expect(await say(1, `KVD.WITH REQUEST two ${line}`), line).toMatch(/NOID/);
-    expect(await say(1, 'WATCH on', 'KVD.WITH REQUEST three MULTI', 'INCR on', 'EXEC')).toMatch(/NOID.*WATCH/);
+    expect(await say(1, 'KVD.WITH REQUEST two PUBLISH news hello')).toMatch(/NOID/);
+    for (const options of [`REQUEST ${'x'.repeat(65)}`, 'REQEST three'])
+      expect(await say(1, `KVD.WITH ${options} MULTI`, 'INCR on', 'EXEC'), options).toMatch(/EXECABORT/);
+    expect(await say(1, 'KVD.WITH W x MULTI', 'GET on')).toMatch(/the MULTI before this command was refused/);
+    expect(await say(1, 'KVD.WITH W x MULTI', 'MULTI', 'GET on', 'EXEC')).toBe('1');
     expect(await say(2, 'KVD.WITH REQUEST one GET on')).toBe('1');
     expect(await say(2, `SET o:kvd:request:${'0'.repeat(36)} x`)).toMatch(/reserved/);
+  });
+
+  test('a transaction with WATCH takes effect once, although its retry computes other values', async () => {
+    const { say } = await start(settings);
+    const attempt = (node, ...writes) =>
+      say(node, 'SET ofirst 1', 'WATCH o{w}n', 'KVD.WITH REQUEST w MULTI', ...writes, 'EXEC');
+    expect(await say(0, 'WATCH o{w}n', 'SET o{w}n 1', 'KVD.WITH REQUEST w MULTI', 'SET o{w}n 9', 'EXEC')).not.toMatch(
+      /OK/,
+    );
+    expect(await attempt(0, 'RPUSH u{w}log1 a b', 'INCRBY o{w}n 1')).toBe('2,2');
+    expect(await attempt(1, 'RPUSH u{w}log2 c', 'INCRBY o{w}n 2')).toBe('2,2');
+    expect(await attempt(2, 'DEL o{w}n')).toMatch(/the request id was used for another/);
+    expect([await say(2, 'GET o{w}n'), await say(2, 'EXISTS u{w}log2')]).toEqual(['2', '0']);
+  });
+
+  test('a retry of MOVE or COPY to another database gets the first reply, and changes nothing', async () => {
+    const { say } = await start(settings);
+    const [move, copy] = ['KVD.WITH REQUEST m MOVE ok 5', 'KVD.WITH REQUEST c COPY ok ocopy DB 5 REPLACE'];
+    await say(0, 'SET ok first');
+    for (const node of [0, 1]) expect([await say(node, copy), await say(node, move)]).toEqual(['1', '1']);
+    expect(await say(0, 'SELECT 5', 'MGET ok ocopy')).toBe('first,first');
+    await say(0, 'SET ok later', 'SELECT 5', 'DEL ok ocopy');
+    expect([await say(2, copy), await say(2, move)]).toEqual(['1', '1']);
+    expect([await say(0, 'GET ok'), await say(0, 'SELECT 5', 'DBSIZE')]).toEqual(['later', '0']);
+    expect(await say(0, 'KVD.WITH REQUEST none MOVE onone 5')).toBe('0');
+    expect(await say(1, 'SET onone v', 'KVD.WITH REQUEST none MOVE onone 5')).toBe('0');
+  });
+
+  test('a MOVE that is retried after a crash at any moment leaves its key in the target alone', async () => {
+    const { scenario, open, say } = await start({ ...settings, timeoutMs: 1000 });
+    const states = new Set();
+    for (let round = 0; round < 16; round++) {
+      const [key, entry] = [`o${round}`, scenario.machine(round % 3)];
+      const move = `KVD.WITH REQUEST ${key} MOVE ${key} 5`;
+      const state = async () => `${await say(0, `GET ${key}`)} ${await say(0, 'SELECT 5', `GET ${key}`)}`;
+      await say(0, `SET ${key} old`);
+      open(entry).send(move.split(' '));
+      await scenario.wait(1 + round);
+      await scenario.restart(entry);
+      await scenario.wait(8000);
+      const interrupted = await state();
+      states.add(interrupted);
+      const isRewritten = round % 2 === 1 && interrupted.startsWith('old');
+      if (isRewritten) await say(1, `SET ${key} new`);
+      expect([await say(2, move), await state()], interrupted).toEqual(['1', isRewritten ? 'null new' : 'null old']);
+    }
+    expect(states).toContain('old old');
   });
 
   test('a blocked pop gives its element to the retry of a client that has gone', async () => {

@@ -50,7 +50,9 @@ export async function restore(
     });
     await settings.afterKeys(client);
     if (loaded.failed + loaded.uncertain.length === 0) source.onProgress?.('finished');
-    return reportRestore(context, run, { loaded, settings });
+    const exitCode = reportRestore(context, run, { loaded, settings });
+    if (!options.dropsSiblings) selected.mixed.check('a restore', 'They were restored with only their latest type');
+    return exitCode;
   } finally {
     client.close();
   }

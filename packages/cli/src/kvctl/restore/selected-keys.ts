@@ -3,6 +3,7 @@ import type { BackupReader, StoredKey } from '@kvd/node/backup';
 import { Glob, isStagedKey } from '@kvd/node/internal';
 import { shown } from '../../byte-text.ts';
 import { ALL_DATABASES } from '../transfer/cluster-client.ts';
+import { SEVERAL_TYPES, UnfitSiblings } from '../transfer/unfit-siblings.ts';
 import { isMarker, markersOf } from '../transfer/writing/loading-marker.ts';
 import { type KeySelection, needsScan, type RestoreSource } from './request.ts';
 
@@ -19,6 +20,7 @@ interface Rule {
 export class SelectedKeys implements Iterable<StoredKey> {
   /** One line for each selected key that the source marks as partly loaded. */
   readonly incomplete: string[] = [];
+  readonly mixed: UnfitSiblings = new UnfitSiblings(SEVERAL_TYPES);
   count = 0;
   readonly #databases = new Set<number>();
   readonly #source: RestoreSource;
@@ -42,6 +44,7 @@ export class SelectedKeys implements Iterable<StoredKey> {
           continue;
         }
         this.#note(stored.database, stored.key);
+        if (stored.hasSeveralTypes) this.mixed.add(stored);
         this.count++;
         yield stored;
       }

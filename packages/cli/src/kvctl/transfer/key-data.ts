@@ -16,6 +16,8 @@ export interface KeyData extends KeyName {
   elements(): Iterable<Element>;
   /** The other siblings of a string, by age. The element and `expiresAtMs` are then those of the oldest one. */
   readonly laterSiblings?: readonly Element[];
+  /** Set if the key has siblings of another type, which no tool can copy. */
+  readonly hasSeveralTypes?: true;
   /** Set if the elements are not exactly what the source holds. It names a number of the document that has lost digits. */
   readonly rounding?: string;
 }

@@ -6,12 +6,19 @@ import type { KeyName } from './key-data.ts';
 export const IN_CONSISTENT_DATABASE = 'a consistent database';
 export const DROP_ADVICE = '--drop-siblings accepts only the values that GET returns';
 
+export const SEVERAL_TYPES = 'siblings of several types';
+
 const NAMED_MAX = 20;
 const KEY_SHOWN_BYTES = 200;
 
 export class UnfitSiblings {
   count = 0;
   readonly #names: string[] = [];
+  readonly #what: string;
+
+  constructor(what: 'siblings' | typeof SEVERAL_TYPES = 'siblings') {
+    this.#what = what;
+  }
 
   add({ database, key }: KeyName): void {
     if (this.count++ < NAMED_MAX)
@@ -25,7 +32,7 @@ export class UnfitSiblings {
     const more = this.count > NAMED_MAX ? `, and ${this.count - NAMED_MAX} more` : '';
     throw new CliError(
       'CLI_NOT_AVAILABLE',
-      `${subject} siblings, which ${target} cannot hold: ${this.#names.join(', ')}${more}. ${outcome}. Resolve them first ("kvctl conflicts" lists those of a cluster), or ${DROP_ADVICE}`,
+      `${subject} ${this.#what}, which ${target} cannot hold: ${this.#names.join(', ')}${more}. ${outcome}. Resolve them first ("kvctl conflicts" lists those of a cluster), or ${DROP_ADVICE}`,
     );
   }
 }

@@ -32,7 +32,7 @@ import { entryOf } from './key-requests.ts';
 import { LOAD_ROUTES } from './keys/load.ts';
 import { countConflicts, keysInSlot, loadingMarkers, refusalOfConflicts, SCAN_ROUTES } from './keys/scan.ts';
 import { VERSION_ROUTES } from './keys/versions.ts';
-import { runNamed } from './named-requests.ts';
+import { asDecision, runNamed } from './named-requests.ts';
 import { sendPipeline } from './pipelined-requests.ts';
 import { evaluating } from './scripts.ts';
 import { withLargeRestores } from './steps/large-restores.ts';
@@ -129,7 +129,8 @@ export class AlwaysWritableDatabase implements Database {
 
   transact(call: Call, { commands, key, isReadOnly, ifVersion }: KeyTransaction, done: OnReplies): void {
     const watched = ifVersion === undefined ? [] : [{ address: addressIn(call.services, key), context: ifVersion }];
-    runThere(call, { commands, keys: [key], isReadOnly, watched }, done);
+    const own = call.request === undefined || isReadOnly ? call : asDecision(call, key);
+    runThere(own, { commands, keys: [key], isReadOnly, watched }, done);
   }
 
   /** Waits until replicas have stored the connection's last write, and sends the write to owners that lack it. */

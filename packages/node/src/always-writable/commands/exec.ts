@@ -25,7 +25,9 @@ const PUBLISH_WITHOUT_SLOT = cannotHaveId('a transaction with an id can publish 
 type Done = (replies: Map<Queued, RespValue> | undefined) => void;
 
 export function execInSlot(client: Call, { queued, watched, publishesHere }: QueuedTransaction, done: Done): void {
-  const call = client.request === undefined ? client : asDecision(client, queued.flatMap(({ keys }) => keys)[0]);
+  // The request key belongs to the first watched key, because a retry may write to other keys.
+  const named = client.request && (watched[0]?.key ?? queued.flatMap(({ keys }) => keys)[0]);
+  const call = client.request === undefined ? client : asDecision(client, named);
   const { services } = call;
   // A script that declares no keys may use those of the transaction's slot.
   const there = queued.filter((each) => each.keys.length > 0 || isScript(each.args));
@@ -49,7 +51,7 @@ export function execInSlot(client: Call, { queued, watched, publishesHere }: Que
   const sent = isRead || publishesHere ? there : withMessages(call, queued, there);
   const commands = compactCommands(argumentsOfAll(sent));
   // One key stands for all, which would fill the heap while the request waits.
-  const key = keys.find(keyProblem) ?? (keys[0] as Buffer);
+  const key = keys.find(keyProblem) ?? named ?? (keys[0] as Buffer);
   runThere(call, { commands, keys: [key], isReadOnly: isRead, watched: seen }, (replies) =>
     done(repliesOf(sent, replies)),
   );

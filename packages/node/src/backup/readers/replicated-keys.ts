@@ -9,6 +9,7 @@ import {
   decodeAddress,
   decodeRecord,
   type DottedRecord,
+  hasSeveralTypes,
   isCounter,
   KEY_TYPES,
   keyAddressOf,
@@ -53,9 +54,19 @@ export interface StoredKey {
   elements(): Iterable<StoredElement>;
   /** The other siblings of a string, by age. The last one is the value that GET returned, unless it has expired. */
   readonly laterSiblings: readonly StoredElement[];
+  /** Set if the key has siblings of another type, which are left out. */
+  readonly hasSeveralTypes?: true;
 }
 
 type Content = Omit<StoredKey, 'database' | 'slot' | 'key'>;
+
+/** Stands for a key in which reads find nothing. */
+const NOT_SHOWN: Content = {
+  type: 'string',
+  expiresAtMs: 1,
+  elements: () => [{ name: NOTHING, value: NOTHING }],
+  laterSiblings: NO_SIBLINGS,
+};
 
 /** Both ends are included. */
 export type SlotRange = Readonly<Record<'from' | 'to', number>>;
@@ -126,8 +137,11 @@ export class ReplicatedKeys {
       const elements = (): readonly StoredElement[] => [{ name: NOTHING, value }];
       return { database, slot, key, type: 'string', expiresAtMs: undefined, elements, laterSiblings: NO_SIBLINGS };
     }
-    const header = reduceRecord(Buffer.isBuffer(taken) ? decodeRecord(taken) : taken, this.#table.settingsOf(key).rule);
+    const { rule } = this.#table.settingsOf(key);
+    const header = reduceRecord(Buffer.isBuffer(taken) ? decodeRecord(taken) : taken, rule);
     const content = this.#contentOf(records, address, header);
+    if (rule === 'siblings' && hasSeveralTypes(header, this.#timeMs))
+      return { database, slot, key, ...(content ?? NOT_SHOWN), hasSeveralTypes: true };
     return content && { database, slot, key, ...content };
   }
 
@@ -199,7 +213,6 @@ export class ReplicatedKeys {
   }
 }
 
-/** A value of another type that lost against a string is left out. */
 function isLoser(sibling: LiveValue, won: LiveValue | undefined): boolean {
   return isString(sibling) && !(sibling.hybridTime === won?.hybridTime && sibling.checksum === won.checksum);
 }

@@ -2,7 +2,7 @@
  * MULTI, EXEC and DISCARD. The database runs the commands on keys as one transaction. The other commands then run at
  * the entry node.
  */
-import { type Command, failure, isArray, NO_ARRAY, notAvailable, OK, type RespValue } from '@kvd/redis';
+import { type Command, failure, isArray, NO_ARRAY, notAvailable, OK, type RespValue, spells } from '@kvd/redis';
 import { isConsistent } from '../../cluster/databases/database-layout.ts';
 import { isReadOnly, keysOf, runsOnKeys } from '../../database/command-traits.ts';
 import {
@@ -25,6 +25,7 @@ import type { QueuedCommands } from '../../sessions/queued.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
 import { usesTwoDatabases } from '../keys/move.ts';
+import { commandBehindOptions } from './prefixes.ts';
 import { earlyCommands, keylessProblem, orderProblem } from './transaction-order.ts';
 import { transactional, WATCH_COMMANDS } from './watch-command.ts';
 
@@ -35,8 +36,29 @@ const AFTER_NEW_RIGHTS = failure(
   'ERR kvd: a transaction cannot use keys after a login or a change of its own user; send that before MULTI or after EXEC',
 );
 
+/**
+ * Stands for the transaction of a `KVD.WITH … MULTI` until MULTI runs. If the prefix is refused, it stays. The commands
+ * that a client has sent behind it must not run one by one.
+ */
+export const NOT_BEGUN: QueuedCommands = Object.freeze({
+  commands: new PackedList(COMMAND),
+  bytes: 0,
+  isBroken: true,
+  changesRights: false,
+  overrides: undefined,
+});
+const AFTER_REFUSED_MULTI = failure('ERR kvd: the MULTI before this command was refused; send DISCARD, or a new MULTI');
+
+/** Whether the arguments of KVD.WITH end with the command MULTI, even if the options before it are invalid. */
+export function isMultiWithOptions(table: CommandTable, args: Command): boolean {
+  if (!spells(args.at(-1) as Buffer, 'multi')) return false;
+  const command = commandBehindOptions(args);
+  return command.length <= 1 || table.resolve(command).spec === undefined;
+}
+
 function multi({ session, overrides, request, reply }: Call): void {
-  if (session.queued !== undefined) return reply(failure('ERR MULTI calls can not be nested'));
+  if (session.queued !== undefined && session.queued !== NOT_BEGUN)
+    return reply(failure('ERR MULTI calls can not be nested'));
   const [commands, requestToken] = [new PackedList(COMMAND), request?.token];
   session.queued = { commands, bytes: 0, isBroken: false, changesRights: false, overrides, requestToken };
   reply(OK);
@@ -58,6 +80,7 @@ export function whyNotInside(
   spec: CommandSpec,
   args: readonly Buffer[],
 ): RespValue | undefined {
+  if (queued === NOT_BEGUN) return AFTER_REFUSED_MULTI;
   const isAtLeader = (runsOnKeys(spec) || spec.usesAllKeys === true) && isConsistent(services);
   const hasKeys = isAtLeader || keysOf(spec, args).length > 0;
   // Refuse a command on keys, or a script, after a queued command that changes rights. EXEC runs the commands on keys
@@ -129,17 +152,21 @@ export function execSpec(
     queuedNames: queued.map(({ spec }) => spec.fullName ?? spec.name),
     alone: isLong || queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
     handler: (call) => {
-      const refusal = isBroken ? BROKEN : requestToken && whyNoId(call, queued, watched);
+      const refusal = isBroken ? BROKEN : requestToken && whyNoId(call, queued);
       if (refusal !== undefined) return call.reply(refusal);
-      const request = requestToken && namedRequest(requestToken, commands);
+      const request = requestToken && namedRequest(requestToken, watched.length > 0 ? namesOf(queued) : commands);
       exec(derivedCall(call, { overrides, request }), queued, watched, publishesHere);
     },
   };
 }
 
-/** Returns the error for a transaction with a request id, if a retry could repeat a part of it or hide its outcome. */
-function whyNoId(call: Call, queued: readonly Queued[], watched: readonly WatchedKey[]): RespValue | undefined {
-  if (watched.length > 0) return cannotHaveId('a retry cannot repeat the WATCH of a transaction');
+/** A retry of a transaction with WATCH reads its keys again, so its commands may have other arguments. */
+function namesOf(queued: readonly Queued[]): readonly Command[] {
+  return queued.map(({ args }) => args.slice(0, 1));
+}
+
+/** Returns the error for a transaction with a request id, if a retry could repeat a part of it. */
+function whyNoId(call: Call, queued: readonly Queued[]): RespValue | undefined {
   const hasWrite = queued.some(({ spec }) => spec.handler === undefined && !isReadOnly(spec));
   const apart = queued.find(
     ({ spec }) => spec.handler !== undefined && !isReadOnly(spec) && !(hasWrite && isPublish(spec)),

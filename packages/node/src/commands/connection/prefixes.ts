@@ -2,9 +2,10 @@
 import { notAvailable, type RespValue, unlessRefused, wrongArity } from '@kvd/redis';
 import { isReadOnly, keysOf } from '../../database/command-traits.ts';
 import { type Call, type CommandSpec, type CommandTable, derivedCall, type Resolved } from '../../database/database.ts';
-import { cannotHaveId, namedRequest } from '../../database/request-ids.ts';
+import { cannotHaveId, namedRequest, whyNoIdsYet } from '../../database/request-ids.ts';
 import { run } from '../../database/run-command.ts';
 import { readOptions } from '../common/consistency-options.ts';
+import { usesTwoDatabases } from '../keys/move.ts';
 import { family } from '../spec-builders.ts';
 import { ONE_COUNT } from './kvd-session.ts';
 
@@ -25,11 +26,14 @@ function runWith(call: Call): void {
   // A read needs no id, because it can run any number of times.
   if (requestToken === undefined || spec === undefined || isReadOnly(spec))
     return run(resolved, derivedCall(call, { args, overrides }));
-  if (spec.handler !== undefined && spec.name !== 'multi')
-    return call.reply(
-      cannotHaveId(`${resolved.name.toUpperCase().replace('|', ' ')} is not one write of one database`),
-    );
+  const refusal = usesTwoDatabases(args) ? whyNoIdsYet(call) : whyNoId(resolved);
+  if (refusal !== undefined) return call.reply(refusal);
   run(resolved, derivedCall(call, { args, overrides, request: namedRequest(requestToken, [args]) }));
+}
+
+function whyNoId({ spec, name }: Resolved): RespValue | undefined {
+  if (spec?.handler === undefined || name === 'multi') return undefined;
+  return cannotHaveId(`${name.toUpperCase().replace('|', ' ')} is not a write on keys`);
 }
 
 /** The command that KVD.WITH runs; empty if there is none, or an option is invalid. */

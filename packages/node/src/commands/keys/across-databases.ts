@@ -1,7 +1,7 @@
 /** Helpers of commands that span databases. COPY and MOVE send transactions on one key, in a database of any kind. */
 import { Buffer } from 'node:buffer';
-import { type Command, errorOf, failure, NOTHING, Refused, type RespValue } from '@kvd/redis';
-import { DATABASES, deadlineMsOf, type LiveValue, valuesToCopy } from '@kvd/replication';
+import { type Command, errorOf, failure, Refused, type RespValue } from '@kvd/redis';
+import { DATABASES, deadlineMsOf, hasSeveralTypes, type LiveValue, valuesToCopy } from '@kvd/replication';
 import { asBuffer, decodeOutline } from '@kvd/replication/internal';
 import { historyOf, refusalOfRole } from '../../cluster/databases/history-settings.ts';
 import { REPLACE } from '../../database/argument-checks.ts';
@@ -10,6 +10,7 @@ import { bulkStrings, bytesOfReply, isNothing, numberAt } from '../../database/e
 import {
   COPY_SIBLINGS,
   COPY_TO,
+  HAS_SEVERAL_TYPES,
   MOVE_SIBLINGS,
   MOVE_TO,
   READ_OUTLINES,
@@ -48,15 +49,18 @@ export function readsOf({ services }: Call, key: Buffer): readonly Command[] {
   return kindOf(services).conflicts === undefined ? reads : [...reads, [READ_OUTLINES, key]];
 }
 
-/** Takes the replies to `readsOf`. Undefined if the key does not exist. */
+/** Takes the replies to `readsOf` for the command's first key. Undefined if the key does not exist. */
 export function contentsIn(
-  { services }: Call,
+  { services, args }: Call,
   [dumped = null, expiry = null, outlines]: readonly RespValue[],
-): Contents | undefined {
+): Contents | { readonly refusal: RespValue } | undefined {
   if (isNothing(dumped)) return undefined;
   const deadline = Buffer.from(String(Math.max(0, numberAt(bytesOfReply(expiry)).value)));
   const record = outlines === undefined ? undefined : bulkStrings(bytesOfReply(outlines))[0];
-  const siblings = record?.length ? valuesToCopy(decodeOutline(record), services.nowMs()) : undefined;
+  const outline = record?.length ? decodeOutline(record) : undefined;
+  if (outline && services.keyspaceOf(args[1]).rule === 'siblings' && hasSeveralTypes(outline, services.nowMs()))
+    return { refusal: failure(HAS_SEVERAL_TYPES) };
+  const siblings = outline && valuesToCopy(outline, services.nowMs());
   return { deadline, payload: bulkStrings(bytesOfReply(dumped))[0] as Buffer, siblings };
 }
 
@@ -84,9 +88,9 @@ export function writeOf(call: Call, { command, key, replaces }: Target, contents
 export function transact(
   call: Call,
   transaction: KeyTransaction,
-  succeeded: (replies: readonly RespValue[], version: Uint8Array) => void,
+  succeeded: (replies: readonly RespValue[], version: Uint8Array | undefined) => void,
 ): void {
-  const done = (replies: readonly RespValue[] = [], version: Uint8Array = NOTHING): void => {
+  const done = (replies: readonly RespValue[] = [], version?: Uint8Array): void => {
     const error = replies.find((reply) => errorOf(reply) !== undefined);
     if (error === undefined) succeeded(replies, version);
     else call.reply(error);

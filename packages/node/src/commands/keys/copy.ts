@@ -6,6 +6,8 @@ import type { Buffer } from 'node:buffer';
 import { readCopyOptions } from '@kvd/redis';
 import { isCopyWithDatabase, withoutOwnDatabase } from '../../database/argument-checks.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
+import { bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
+import { REPLY_WITH } from '../../database/executor/internal-commands.ts';
 import { run } from '../../database/run-command.ts';
 import { callIn, contentsIn, readsOf, transact, writeOf } from './across-databases.ts';
 
@@ -23,9 +25,13 @@ function copyToDatabase(call: Call): void {
   const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
   transact(call, { commands: readsOf(call, from), key: from, isReadOnly: true }, (replies) => {
     const contents = contentsIn(call, replies);
-    if (contents === undefined) return call.reply(0);
-    const write = writeOf(inTarget, { command: 'copy', key: to, replaces }, contents);
+    if (contents === undefined && call.request === undefined) return call.reply(0);
+    if (contents !== undefined && 'refusal' in contents) return call.reply(contents.refusal);
+    // Even if the source is gone, the target may hold the reply of an earlier run.
+    const write = contents ? writeOf(inTarget, { command: 'copy', key: to, replaces }, contents) : [REPLY_WITH, to];
     if (write === undefined) return;
-    transact(inTarget, { commands: [write], key: to, isReadOnly: false }, ([copied = null]) => call.reply(copied));
+    transact(inTarget, { commands: [write], key: to, isReadOnly: false }, ([copied = null]) =>
+      call.reply(numberAt(bytesOfReply(copied)).value),
+    );
   });
 }

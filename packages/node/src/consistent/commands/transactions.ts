@@ -1,4 +1,4 @@
-import { OK, type RespValue } from '@kvd/redis';
+import { OK } from '@kvd/redis';
 import { nodeOf } from '@kvd/replication/internal';
 import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
@@ -55,8 +55,11 @@ export const transactAtLeader: Database['transact'] = (
     isReadOnly,
     watched: ifVersion === undefined ? [] : [{ key, version: String(Buffer.from(ifVersion)) }],
     call,
-    done: (replies) =>
-      needsVersion && replies ? done(replies.slice(0, -1), bytesOfReply(replies.at(-1) as RespValue)) : done(replies),
+    done: (replies) => {
+      // The stored replies of a request that has run before have no version.
+      const version = replies?.[commands.length + 1];
+      done(replies?.slice(0, commands.length), version === undefined ? undefined : bytesOfReply(version));
+    },
   });
 
 export const awaitVoters: Database['awaitCopies'] = (call, { timeoutMs, isEnough }, done) => {

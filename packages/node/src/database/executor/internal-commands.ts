@@ -29,6 +29,8 @@
  *       Limits a read such as SCAN to the keys of the shard that gets it.
  *   `run-request-once KEY CHECKSUM MODE`
  *       Makes the commands after it take effect once (request-record.ts). It has no reply.
+ *   `reply-with KEY [ARG …]`
+ *       Replies with the list of its arguments, so that a request key stores them.
  *   `reply-error TEXT`
  *       Replies with the error, in place of a script that cannot run.
  */
@@ -67,6 +69,7 @@ export const MOVE_SIBLINGS: Buffer = Buffer.from('move-siblings');
 export const MOVE_UNDO = 'move-undo';
 export const KEY_CHECKSUM: Buffer = Buffer.from('key-checksum');
 export const WATCH_AFTER = 'watch-after';
+export const REPLY_WITH: Buffer = Buffer.from('reply-with');
 
 export const MOVE_FROM = 'move-from';
 export const EVICT = 'evict';
@@ -86,6 +89,10 @@ export function internal<On>(name: Buffer | string, run: Run<On>, own?: Partial<
 export function refusalOfSiblings(target: string): string {
   return `ERR kvd: the key has siblings, which ${target} cannot hold; nothing was done. KVD.GET the key and KVD.PUT one value with the context first`;
 }
+
+/** The error of a RENAME, COPY or MOVE of a key that concurrent writes have given different types. */
+export const HAS_SEVERAL_TYPES =
+  'ERR kvd: the key has siblings of several types, and only the latest type can be copied; nothing was done. To accept that, DUMP the key and RESTORE it with REPLACE first';
 
 const copyTo: Run = (store, args) => {
   if (!readRestoreOptions(args).replaces && store.typeOf(args[1] as Buffer) !== undefined) return 0;
@@ -133,6 +140,7 @@ addInternalCommands([
   { ...WHOLE_KEY, name: MOVE_FROM, arity: 3, run: deleteMoved },
   { ...WHOLE_KEY, name: MOVE_UNDO, arity: 3, run: deleteMoved },
   internal(WATCH_AFTER, () => null),
+  internal(REPLY_WITH, (_, args) => args.slice(2), { lastKey: 1 }),
   { ...ONE_KEY, name: String(COPY_TO), arity: -5, flags: ['write', 'denyoom'], group: 'generic', run: copyTo },
   internal<Store>(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),

@@ -11,7 +11,7 @@ import { ClusterClient } from '../cluster-client.ts';
 import { readKey, scanCluster } from '../reading/cluster-reader.ts';
 import { findConflicts, readSiblings } from '../reading/sibling-reader.ts';
 import { liveDatabases } from '../layouts.ts';
-import { IN_CONSISTENT_DATABASE, UnfitSiblings } from '../unfit-siblings.ts';
+import { IN_CONSISTENT_DATABASE, SEVERAL_TYPES, UnfitSiblings } from '../unfit-siblings.ts';
 import { differenceOfCopy } from '../import/verify.ts';
 import { Job } from '../job.ts';
 import { batchesOf, type Element, idOf, type KeyData, type KeyName } from '../key-data.ts';
@@ -52,8 +52,9 @@ export async function runCopy(context: CommandContext, { from, to, dropsSiblings
     for (const name of conflicts.values()) unfit.add(name);
     if (unfit.count > 0 && (await liveDatabases(client))?.[to]?.['layout'] === 'consistent')
       unfit.check(IN_CONSISTENT_DATABASE, 'Nothing was copied');
+    const mixed = new UnfitSiblings(SEVERAL_TYPES);
     const copyConflict = async (name: KeyName, visit: Visit): Promise<void> => {
-      const data = await readSiblings(client, name);
+      const data = await readSiblings(client, name, mixed);
       return data === undefined ? copy(name, visit) : visit({ ...data, database: to });
     };
     const load = { client, job, existing: 'keep', keyCount: await client.keyCount([from]) } as const;
@@ -74,6 +75,7 @@ export async function runCopy(context: CommandContext, { from, to, dropsSiblings
     const [problem] = [...failures, ...uncertain.map((name) => ({ ...name, reason: MAY_BE_DOUBLED }))];
     if (problem !== undefined)
       throw new CliError('CLI_COMMAND_FAILED', `key ${shown(problem.key)}: ${problem.reason}; ${consequence}`);
+    mixed.check('a copy', `They were copied to database ${to} with only their latest type`);
     // After a lost reply, the retry finds its own write and keeps it.
     copied += written + kept;
     const difference = await firstDifference(client, { from, to }, job);

@@ -29,7 +29,7 @@ import {
 import { listLibraries } from '../libraries.ts';
 import { readKey, type StoredKey, scanCluster } from '../reading/cluster-reader.ts';
 import { findConflicts, readSiblings } from '../reading/sibling-reader.ts';
-import { UnfitSiblings } from '../unfit-siblings.ts';
+import { SEVERAL_TYPES, UnfitSiblings } from '../unfit-siblings.ts';
 import { findMarker, incompleteKeyLine, isMarker } from '../writing/loading-marker.ts';
 import { writeExport } from './output.ts';
 import { keysOf, type Snapshot, type SnapshotOptions, withSnapshot } from './snapshots.ts';
@@ -69,6 +69,7 @@ class Export {
   /** The keys whose markers the scan has met. */
   readonly #marked = new Set<string>();
   readonly #partial = new Set<string>();
+  readonly #mixed = new UnfitSiblings(SEVERAL_TYPES);
   #exported = 0;
   #withSiblings = 0;
 
@@ -96,7 +97,7 @@ class Export {
     if (!snapshot.isComplete) this.#warn('members are absent, so keys may be missing');
     const exitCode = await this.#write(snapshot.keys, (job) => {
       const keys = this.#counted(
-        keysOf(snapshot, this.#options, (name) => this.#notePartial(name)),
+        keysOf(snapshot, this.#options, (name) => this.#notePartial(name), this.#mixed),
         job,
       );
       return typeof format === 'object'
@@ -138,6 +139,7 @@ class Export {
       this.#exported++;
       job.advance(1);
     }
+    this.#mixed.check('an export', 'The export has stopped');
   }
 
   /** Warns of the first document whose doubles the target may not load exactly. */
@@ -173,7 +175,7 @@ class Export {
     const { pattern, dropsSiblings } = this.#options;
     const conflicts = dropsSiblings ? new Map<string, KeyName>() : await findConflicts(client, databases, pattern);
     const readConflict = async (name: KeyName): Promise<KeyToExport | undefined> => {
-      const data = await readSiblings(client, name);
+      const data = await readSiblings(client, name, this.#mixed);
       return data === undefined ? this.#read(client, name) : this.#paged(data);
     };
     yield* readAhead([...conflicts.values()], readConflict);

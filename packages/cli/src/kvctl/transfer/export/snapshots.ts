@@ -12,6 +12,7 @@ import { sizeProblems } from '../../backup/verification.ts';
 import { atLocation } from '../../backup/work.ts';
 import { connect, type ConnectionTarget } from '../../connection.ts';
 import { hasSiblings, type KeyData, type KeyName, withoutSiblings } from '../key-data.ts';
+import type { UnfitSiblings } from '../unfit-siblings.ts';
 import { isMarker } from '../writing/loading-marker.ts';
 
 export interface SnapshotOptions {
@@ -83,11 +84,12 @@ async function withCheckpoints<Result>(
   return await work({ reader, timeMs, isComplete, keys: ofMembers[0]?.keys ?? 0 });
 }
 
-/** The selected keys. `onIncomplete` gets those that a load had not finished writing. */
+/** The selected keys. `onIncomplete` gets those that a load had not finished writing, and `mixed` those with siblings of several types. */
 export async function* keysOf(
   { reader, timeMs }: Snapshot,
   { database, pattern, dropsSiblings }: SnapshotOptions,
   onIncomplete: (name: KeyName) => void,
+  mixed?: UnfitSiblings,
 ): AsyncGenerator<KeyData> {
   const glob = pattern === undefined ? undefined : new Glob(Buffer.from(pattern));
   const matches = (key: Buffer): boolean => glob?.matches(key) !== false && !isStagedKey(key);
@@ -95,6 +97,7 @@ export async function* keysOf(
   const marked: KeyName[] = [];
   for (let from = 0; from < SLOT_COUNT; from += SLOTS_PER_TURN) {
     for (const stored of reader.keys({ ...selection, slots: { from, to: from + SLOTS_PER_TURN - 1 } })) {
+      if (stored.hasSeveralTypes && !dropsSiblings) mixed?.add(stored);
       const data = dropsSiblings || isMarker(stored.key) ? withoutSiblings(stored) : stored;
       if (isMarker(data.key))
         for (const { value } of data.elements()) marked.push({ database: data.database, key: Buffer.from(value) });

@@ -1,9 +1,10 @@
 /** Finds and reads the keys of a running cluster that have siblings, including values behind a later delete. */
-import { kvdModule } from '@kvd/client';
+import { kvdModule, type Sibling as ListedSibling } from '@kvd/client';
 import { shown } from '../../../byte-text.ts';
 import { CliError } from '../../../errors.ts';
 import type { ClusterClient } from '../cluster-client.ts';
 import { DELETED_SIBLING, idOf, type KeyData, type KeyName, keyWithSiblings, type Sibling } from '../key-data.ts';
+import type { UnfitSiblings } from '../unfit-siblings.ts';
 import { isMarker } from '../writing/loading-marker.ts';
 import { scanCluster } from './cluster-reader.ts';
 
@@ -32,22 +33,30 @@ export async function siblingValues(client: ClusterClient, { database, key }: Ke
   }
 }
 
-/** Undefined if the key has no siblings any more. Throws CliError. */
-export async function readSiblings(client: ClusterClient, name: KeyName): Promise<KeyData | undefined> {
+/**
+ * Reads a key that is listed as a conflict. Undefined if it has no siblings any more, or if they have several types. It
+ * is then added to `mixed`. Throws CliError.
+ */
+export async function readSiblings(
+  client: ClusterClient,
+  name: KeyName,
+  mixed: UnfitSiblings,
+): Promise<KeyData | undefined> {
   const ask = (command: string): Promise<unknown> => client.command(name.database, [command, name.key]);
   const list = async () => kvdModule.siblings.transformReply(await ask('KVD.SIBLINGS'));
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const before = await list();
     const values = await siblingValues(client, name);
-    if (values.length === 0) return undefined;
+    if (values.length === 0) {
+      if (before.siblings.filter(isLive).length > 1) mixed.add(name);
+      return undefined;
+    }
     const [winner, deadlineMs] = (await Promise.all([ask('GET'), ask('PEXPIRETIME')])) as [Buffer | null, number];
     const winnerAt = winner === null ? -1 : values.findIndex((value) => value.equals(winner));
     // The replies belong together only if no write and no expiry came between them.
     if ((await list()).context !== before.context || (winner !== null && winnerAt === -1)) continue;
     if (winner !== null && values.length === 1) return undefined;
-    const writes = before.siblings.filter(
-      ({ kind, expiresMs }) => kind === 'value' && (expiresMs ?? Infinity) > Date.now(),
-    );
+    const writes = before.siblings.filter((sibling) => sibling.kind === 'value' && isLive(sibling));
     // Both commands list the values in one order. A counter's values are sums, and share the key's deadline.
     const deadlineOf = (i: number): number =>
       i === winnerAt || writes.length !== values.length ? deadlineMs : (writes[i]?.expiresMs ?? -1);
@@ -59,4 +68,8 @@ export async function readSiblings(client: ClusterClient, name: KeyName): Promis
   }
   const problem = `the key ${shown(name.key)} kept changing while its siblings were read`;
   throw new CliError('CLI_COMMAND_FAILED', `${problem}; stop its writers, and run the command again`);
+}
+
+function isLive({ kind, expiresMs }: ListedSibling): boolean {
+  return kind !== 'tombstone' && (expiresMs ?? Infinity) > Date.now();
 }

@@ -4,7 +4,7 @@ import { deadlineMsOf, type DottedRecord, siblings, typeOfValue } from '@kvd/rep
 import type { Cache } from '../../../database/eviction/cache.ts';
 import { contentOf, deadlineOfKey, writeContent } from './contents.ts';
 import { restoreContent, storedElements } from './restored-values.ts';
-import { checkKeepsSiblings, siblingsOf, writeSiblings } from './sibling-values.ts';
+import { checkHasOneType, checkKeepsSiblings, siblingsOf, writeSiblings } from './sibling-values.ts';
 import { StoredStream } from './streams/consumer-group.ts';
 import type { StoredCollection } from '../transactions/collection.ts';
 import { Transaction } from '../transactions/transaction.ts';
@@ -76,6 +76,7 @@ export class ReplicatedStore extends Transaction implements Store {
   whole(key: Buffer): ReturnType<Store['whole']> {
     const copyTo = this.#copierOf(key);
     if (copyTo === undefined) return undefined;
+    checkHasOneType(this, key);
     const moveTo = (target: Buffer): void => {
       this.delete(key);
       copyTo(target);

@@ -1,8 +1,8 @@
 /** Writes several strings as the siblings of one key, for RENAME, COPY, MOVE and `KVD.LOAD SIBLINGS`. */
 import { Buffer } from 'node:buffer';
 import { NOTHING, Refused } from '@kvd/redis';
-import { deadlineMsOf, valuesToCopy } from '@kvd/replication';
-import { refusalOfSiblings } from '../../../database/executor/internal-commands.ts';
+import { deadlineMsOf, hasSeveralTypes, valuesToCopy } from '@kvd/replication';
+import { HAS_SEVERAL_TYPES, refusalOfSiblings } from '../../../database/executor/internal-commands.ts';
 import { putWith } from '../../../database/executor/key-operations.ts';
 import type { Transaction } from '../transactions/transaction.ts';
 import { mayCopy } from './contents.ts';
@@ -20,6 +20,13 @@ export function siblingsOf(transaction: Transaction, key: Buffer): readonly Sibl
     mayCopy(transaction, NOTHING, sibling.bytes);
     return { value: Buffer.from(sibling.bytes), deadline: deadlineMsOf(sibling) };
   });
+}
+
+/** Throws Refused if a copy of the key would lack a sibling of another type. */
+export function checkHasOneType(transaction: Transaction, key: Buffer): void {
+  const record = transaction.recordOf(key);
+  if (record !== undefined && hasSeveralTypes(record, transaction.nowMs) && transaction.keepsSiblings(key))
+    throw new Refused(HAS_SEVERAL_TYPES);
 }
 
 /** Throws Refused if the key would keep only one of several siblings. */

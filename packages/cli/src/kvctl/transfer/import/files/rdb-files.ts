@@ -7,6 +7,8 @@ import { STRING_BYTES_MAX } from '../../key-data.ts';
 /** A command, a timestamp, or a line of the manifest. */
 const AOF_START = /^(?:\*\d+\r\n|#TS:|file \S+ seq )/;
 
+const RDB_START = /^(?:REDIS|VALKEY)/;
+
 type CheckedRdb = CheckedFile & Pick<RdbSummary, 'hasFieldExpiry'>;
 
 /** Throws CliError CLI_BAD_INPUT. */
@@ -17,6 +19,10 @@ export async function checkRdbFile(file: ImportFile, signal: AbortSignal): Promi
   if (AOF_START.test(file.read(0, 0).toString('latin1', 0, 300))) throw aofError;
   if (file.read(0, 0).toString('latin1', 0, 4) === 'PK\x03\x04')
     throw badInput(`${file.name} is a ZIP archive or a workbook; unpack it, or save the sheet as "CSV UTF-8"`);
+  if (!RDB_START.test(file.read(0, 0).toString('latin1', 0, 6)))
+    throw badInput(
+      `${file.name} is not an RDB file, a file of "kvctl export" or a CSV file; nothing was imported. If it is CSV, give it a name that ends with .csv`,
+    );
   const steps = checkRdb(file, STRING_BYTES_MAX);
   try {
     for (let step = steps.next(); ; step = steps.next()) {
