@@ -1,7 +1,7 @@
 /** What other kvd packages need from this one. Any release may change or remove these exports. */
 
 export type { TableRequest, TableTransfer } from './anti-entropy/context.ts';
-export { addPlainHash } from './anti-entropy/record-hash.ts';
+export { addPlainHash, plainHash } from './anti-entropy/record-hash.ts';
 export { ReadBatches } from './coordinator/reads/read-batches.ts';
 export type { BatchedRead } from './coordinator/reads/read-entry.ts';
 export { headerToCheck, unlessHeld } from './coordinator/reads/version-checks.ts';

@@ -47,6 +47,10 @@ export function hashedRecord(
   return { address, hash: hashOfHeader(seed, address, recordBytes, headerLengthIn(record, recordBytes)), record };
 }
 
+export function plainHash(seed: number, address: Uint8Array, record: PlainRecord): Hash128 {
+  return hashOfHeader(seed, address, record.bytes, record.headerBytes);
+}
+
 const lanes = new Uint32Array(4);
 
 /** Adds the record's hash to the first four lanes of `sums`, or subtracts it if `sign` is -1. Allocates nothing. */

@@ -80,6 +80,7 @@ function settleDiffering(
   done: (live: readonly ScannedKey[]) => void,
 ): void {
   const differing = keys.filter(({ state }) => state === 'differs');
+  if (differing.length === 0) return done(keys.filter(({ state }) => state === 'live'));
   scatter<KeyType>(
     call.services.scheduler,
     differing.length,

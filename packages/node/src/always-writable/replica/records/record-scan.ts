@@ -28,7 +28,7 @@ import {
   winner,
   decodeAddress,
 } from '@kvd/replication';
-import { decodeOutline } from '@kvd/replication/internal';
+import { decodeOutline, PlainRecord, plainHash } from '@kvd/replication/internal';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
 import { isCollectionType, Glob } from '@kvd/redis';
@@ -120,6 +120,7 @@ function scanSlots(
 ): Uint8Array | undefined {
   const limit = Math.max(1, Math.min(range.limit, PAGE_RECORDS_MAX));
   const { records } = page;
+  const plain = new PlainRecord({ wallMs: () => nowMs });
   using cursor = engine.cursor({ lt: slotPrefix(end) });
   let start = recordsOf(slotOfAddress(from), range);
   cursor.seek(from);
@@ -148,12 +149,17 @@ function scanSlots(
       if (!page.match.matches(name)) continue;
     }
     const value = outlineAt(cursor);
+    page.bytes += key.length + value.length;
+    if (isWanted === undefined && plain.read(value, true) && !plain.isHeader) {
+      const [hash, expires] = [plainHash(seed, address, plain), plain.deadlineMs !== undefined];
+      records.push({ address, hash, live: true, expires, type: RECORD_TYPE_STRING });
+      continue;
+    }
     const decoded = decodeOutline(value);
     const record = scanned({ address, hash: recordHash(seed, address, value) }, decoded, nowMs);
     const isGone = isCollectionType(KEY_TYPES[record.type]) && isEmptied?.(address, record.type) === true;
     if (isWanted !== undefined) records.push({ ...record, live: isWanted(address, decoded) });
     else records.push(isGone ? { ...record, live: false } : record);
-    page.bytes += key.length + value.length;
   }
   return undefined;
 }
