@@ -25,7 +25,7 @@ import {
   type SlotsOfRun,
   slotOfAddress,
 } from '@kvd/replication';
-import { addressOfKey, headerToCheck, isOutline } from '@kvd/replication/internal';
+import { addressOfKey, headerToCheck } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
 import { onlySlotOf } from '../../cluster/databases/database-layout.ts';
 import { CommandRunner } from './commands/command-runner.ts';
@@ -102,7 +102,7 @@ export class Replica {
     try {
       const record = this.store.read(address, TRANSIENT_NO_WAIT, 'outline');
       if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.scheduler.keepAlive();
-      return headerToCheck(record, record !== undefined && isOutline(record));
+      return headerToCheck(record);
     } catch {
       return undefined;
     }

@@ -10,6 +10,7 @@ import type { DottedRecord } from '../../records/record-types.ts';
 import type { NodeId } from '../../wire/messages.ts';
 import { mergeByRule, reduceRecord } from '../../keyspaces/conflict-rule.ts';
 import type { ConflictRule } from '../../keyspaces/settings.ts';
+import { PlainRecord } from '../../records/plain-record.ts';
 import { decodeRecord, encodeRecord } from '../../records/record-codec.ts';
 import { equalBytes } from '../../wire/encoding.ts';
 
@@ -52,7 +53,10 @@ function mergeDecoded<A extends Answer>(present: readonly A[], rule: ConflictRul
   return { record: merged === undefined ? undefined : encodeRecord(merged), damaged };
 }
 
+const plain = new PlainRecord();
+
 export function isSoundRecord(bytes: Uint8Array): boolean {
+  if (plain.read(bytes)) return plain.isIntact();
   try {
     decodeRecord(bytes);
     return true;

@@ -3,6 +3,7 @@
  * same header answers with an empty record. A header has the dots, checksums and lengths of all values, and says where
  * it ends, so a record that begins with it has nothing that the coordinator lacks.
  */
+import { PlainRecord } from '../../records/plain-record.ts';
 import { decodeOutline, headerLengthIn } from '../../records/record-codec.ts';
 import type { Records } from './read-entry.ts';
 import { Buffer } from 'node:buffer';
@@ -11,16 +12,20 @@ import { Buffer } from 'node:buffer';
 const RECORD_BYTES_MIN = 1024;
 const SAME = new Uint8Array(0);
 
+const plain = new PlainRecord();
+
 /** The `held` of a fetch, for the coordinator's own records. */
 export function headersOf(own: Records): Records | undefined {
   for (let at = 0; at < own.length; at++)
-    if ((own[at]?.length ?? 0) >= RECORD_BYTES_MIN) return own.map((record) => headerToCheck(record));
+    if ((own[at]?.length ?? 0) >= RECORD_BYTES_MIN)
+      return own.map((record) => ((record?.length ?? 0) < RECORD_BYTES_MIN ? undefined : headerToCheck(record)));
   return undefined;
 }
 
-/** Undefined if the record is to be sent in any case. `isLarge`: the bytes may be its outline. */
-export function headerToCheck(bytes: Uint8Array | undefined, isLarge = false): Uint8Array | undefined {
-  if (bytes === undefined || (bytes.length < RECORD_BYTES_MIN && !isLarge)) return undefined;
+/** Undefined if the record is to be sent in any case. The bytes may be its outline. */
+export function headerToCheck(bytes: Uint8Array | undefined): Uint8Array | undefined {
+  if (bytes === undefined) return undefined;
+  if (plain.read(bytes, true)) return Buffer.from(bytes.subarray(0, plain.headerBytes));
   try {
     const record = decodeOutline(bytes);
     // Another replica may still have the bytes that expiry has stripped here.
@@ -35,7 +40,8 @@ export function headerToCheck(bytes: Uint8Array | undefined, isLarge = false): U
 
 /** What a replica sends of its record to a coordinator that holds the header. */
 export function unlessHeld(record: Uint8Array, header: Uint8Array): Uint8Array {
-  return header.every((byte, at) => byte === record[at]) ? SAME : record;
+  for (let at = 0; at < header.length; at++) if (header[at] !== record[at]) return record;
+  return SAME;
 }
 
 /** A replica's answer, with the coordinator's own records in place of the confirmed ones. */
