@@ -79,7 +79,8 @@ function transaction(sender: Sender, request: RequestOptions): object {
   const options = runOptionsOf(request);
   const calls: Invocation[] = [];
   const self = anyMethod((name, args) => {
-    if (name === 'exec') return sender.runTransaction(calls, options);
+    // node-redis also has `execTyped` and `execAsPipeline`. Neither may pass for a command.
+    if (/^exec/i.test(name)) return sender.runTransaction(calls, options);
     calls.push([name, args]);
     return self;
   });

@@ -44,6 +44,8 @@ test('a transaction is repeated with its id, and a failed command has an error i
   expect(replies).toEqual([5, expect.objectContaining({ code: 'WRONGTYPE' })]);
   const attempt = ['KVD.WITH REQUEST id1 W 3 MULTI', 'INCRBY n 5', 'RPUSH l a', 'EXEC'];
   expect(sent()).toEqual([...attempt, ...attempt]);
+  await kvd.multi().incr('n').execAsPipeline();
+  expect(sent().slice(-2)).toEqual(['INCR n', 'EXEC']);
 });
 
 test('put takes only one lifetime', async () => {

@@ -3,10 +3,11 @@
  * behind a later delete or expiry. Collections of one type merge, and so do JSON documents. Siblings of several types
  * are a conflict too, although KVD.GET refuses them.
  */
-import { equalBytes } from '../wire/encoding.ts';
+import { parseDecimal } from '../crdt/decimal.ts';
+import { asBuffer, equalBytes } from '../wire/encoding.ts';
 import { FOREVER_MS } from './deadline.ts';
 import { rankingTimeOf } from './joint-time.ts';
-import type { DottedRecord, LiveValue } from './record-types.ts';
+import type { DottedRecord, DottedValue, LiveValue } from './record-types.ts';
 import { isString, siblings, typeOfValue, winner } from './record.ts';
 
 /** Whether a reader finds a conflict in a key's record at `nowMs`. */
@@ -32,14 +33,20 @@ function haveSeveralTypes(values: readonly LiveValue[]): boolean {
  * write can end the conflict, and 0 if the record has none at any time.
  */
 export function conflictUntilMs(record: DottedRecord): number {
-  // A counter has a delta for each coordinator, and deltas alone never conflict.
+  // A counter has a delta for each coordinator. They conflict only with a register that is no number.
+  const { values } = record;
   let registers = 0;
-  for (const { delta } of record.values) if (!delta) registers++;
-  if (registers < 2) return 0;
+  for (const { delta } of values) if (!delta) registers++;
+  if (registers === 0 || values.length === 1 || (registers === 1 && !values.some(isNoNumber))) return 0;
   const deadlines = new Set(record.values.flatMap(({ deadlines }) => deadlines.map(({ atMs }) => atMs)));
   const times = [0, ...deadlines].filter((atMs) => atMs < FOREVER_MS).sort((a, b) => a - b);
   const last = times.findLastIndex((atMs) => hasConflict(record, atMs));
   return last < 0 ? 0 : (times[last + 1] ?? FOREVER_MS);
+}
+
+function isNoNumber(value: DottedValue): boolean {
+  if (value.delta || value.bytes === undefined) return false;
+  return !isString(value) || typeof parseDecimal(asBuffer(value.bytes).toString('latin1')) !== 'bigint';
 }
 
 /**

@@ -566,8 +566,11 @@ export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] 
   const distinct = all.filter((value, i) => !all.slice(0, i).some((other) => areOneWrite(other, value)));
   const shown = record.runs === undefined || distinct.length < 2 ? distinct : oncePerRequest(distinct, record.runs);
   if (!isCounter(record)) return shown;
-  const bases = shown.length === 0 ? [undefined] : shown;
-  return bases.map((base) => counterValue(record, base, nowMs)).filter((value) => value !== undefined);
+  const totals = shown.map((base) => counterValue(record, base, nowMs) as LiveValue);
+  if (shown.some((base, i) => totals[i] !== base || base.collection === 'part')) return totals;
+  // No sibling is a number that the additions could count on, so they are a value of their own.
+  const alone = counterValue(record, undefined, nowMs);
+  return alone === undefined ? totals : [...totals, alone];
 }
 
 /**

@@ -69,6 +69,8 @@ const CASES: readonly (readonly [string, string, boolean])[] = [
   ['SET KEY a', 'DEL KEY', true],
   ['SET KEY a', 'SET KEY b PX 1000', true],
   ['SET KEY 1', 'SET KEY 2; INCR KEY', true],
+  ['SET KEY text', 'KVD.WITH DECISIONS local INCR KEY', true],
+  ['INCR KEY; SET KEY text', 'PING', false],
   ['DEL KEY', 'SET KEY b', false],
   ['DEL KEY', 'DEL KEY', false],
   ['SET KEY a PX 12000', 'SET KEY b', false],
@@ -92,8 +94,8 @@ test('after a partition, the listed keys are those that KVD.GET can resolve', as
   await scenario.wait(15_000);
   const expected = keys.filter((_, i) => CASES[i]?.[2]);
   expect(await scenario.listed()).toEqual(expected);
-  expect(await scenario.say('KVD.STATS CONFLICTS')).toBe('{"0":4}');
-  expect(await scenario.say('INFO kvd')).toMatch(/\\nconflicts:4\b/);
+  expect(await scenario.say('KVD.STATS CONFLICTS')).toBe('{"0":5}');
+  expect(await scenario.say('INFO kvd')).toMatch(/\\nconflicts:5\b/);
   for (const key of expected) {
     const [context] = (await scenario.say(`KVD.GET ${key}`)).split(',');
     await scenario.say(`KVD.PUT ${key} merged CONTEXT ${context}`);
@@ -109,11 +111,11 @@ test('siblings of several types are listed, and no command copies just one of th
   await scenario.say('KVD.KEYSPACE SET PREFIX ulww RULE lww');
   scenario.cut([a], [b, c]);
   await scenario.wait(8000);
-  await scenario.say('SET u{1}hash a; SADD u{1}text a; JSON.SET u{1}list $ 1; SET ulww{1} a', a);
+  await scenario.say('SET u{1}hash a; SADD u{1}text a; JSON.SET u{1}list $ 1; SET ulww{1} a; HSET u{1}n f a', a);
   await scenario.wait(8000);
-  await scenario.say('HSET u{1}hash f b; SET u{1}text b; RPUSH u{1}list b; SADD ulww{1} b', b);
+  await scenario.say('HSET u{1}hash f b; SET u{1}text b; RPUSH u{1}list b; SADD ulww{1} b; INCRBY u{1}n 5', b);
   await scenario.heal();
-  const keys = ['u{1}hash', 'u{1}list', 'u{1}text'];
+  const keys = ['u{1}hash', 'u{1}list', 'u{1}n', 'u{1}text'];
   expect(await scenario.listed()).toEqual(keys);
   for (const key of keys) {
     for (const command of ['RENAME KEY u{1}', 'COPY KEY u{1}', 'COPY KEY u DB 2', 'MOVE KEY 2'])
