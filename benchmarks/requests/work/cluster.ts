@@ -60,7 +60,10 @@ export async function startNodes(
   return { world, members };
 }
 
-export function runtimeOf(world: World, id: string): Runtime {
+export function runtimeOf(
+  world: Pick<World, 'nowMs' | 'timers' | 'network'> & { readonly input: Pick<World['input'], 'add'> },
+  id: string,
+): Runtime {
   const { timers, network } = world;
   const random = new SeedRandom(1).stream(id);
   const clock = { monotonicMs: () => world.nowMs, wallMs: () => START_MS + Math.floor(world.nowMs) };

@@ -77,9 +77,8 @@ function keepOutputPrivate(): void {
 function waitForOutput(): Promise<void> {
   const { stdout } = process;
   if (!stdout.writableNeedDrain) return Promise.resolve();
-  return new Promise((resolve) => {
-    for (const event of ['drain', 'close', 'error']) stdout.once(event, () => resolve());
-  });
+  // The callback of a write also comes if the stream fails or closes.
+  return new Promise((resolve) => stdout.write('', () => resolve()));
 }
 
 /**

@@ -64,7 +64,9 @@ function demandOfRequests(loads: readonly MemberLoad[], { loadPercent, cpuPercen
   if (cpuPercent === undefined) {
     const { used } = capacityOf(loads);
     const reason = `the cluster uses ${percent(used)} of its capacity; the limit is ${loadPercent} %`;
-    return { nodes: (loads.length * used * 100) / loadPercent, reason };
+    const nodes = (loads.length * used * 100) / loadPercent;
+    // The estimate is rough, so only the first new node is added for a fraction of one.
+    return { nodes: nodes > loads.length + 1 ? Math.floor(nodes) : nodes, reason };
   }
   const busy = loads.reduce((total, load) => total + cpuLoad(load), 0);
   const available = loads.some(({ cpuLimitCores = 1 }) => cpuLimitCores < 1) ? 'its available CPU' : 'a core';

@@ -2,7 +2,6 @@
  * `kvd autoscale`: measures the load, and adds or removes nodes. All its state is in the cluster: member names show
  * which members are its own, and the ring shows what is in progress. So it can be stopped and restarted at any moment.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, splitAddress } from '../address.ts';
 import { formatDuration, parseDuration } from '../duration.ts';
 import { type ClusterState, clusterStateOf, movingShardsLine } from '../kvctl/commands/cluster/cluster-state.ts';
@@ -10,12 +9,12 @@ import { membersOf } from '../kvctl/member-connections.ts';
 import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
-import { type Connection, connect } from '../kvctl/connection.ts';
+import type { Connection } from '../kvctl/connection.ts';
 import { listenForStop } from '../kvd/stop-signals.ts';
 import type { AutoscaleSettings } from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { type Advice, advise, type Limits, memberToLeave } from './advice.ts';
-import { type MemberLoad, measureLoad } from './load.ts';
+import { type MemberLoad, measureLoad, REAL_RUNTIME, type ScalingRuntime } from './load.ts';
 import { CommandProvisioner, LocalNodes, numberOf, type Provisioner } from './provisioners.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
@@ -61,6 +60,7 @@ export class Autoscaler {
   readonly #provisioner: Provisioner;
   readonly #report: (line: string) => void;
   readonly #stopping: AbortSignal;
+  readonly #runtime: ScalingRuntime;
   readonly #limits: Limits;
   /** Members that may be asked, as host and port. */
   #ways: readonly { readonly host: string; readonly port: number }[];
@@ -79,7 +79,9 @@ export class Autoscaler {
     provisioner: Provisioner,
     report: (line: string) => void,
     stopping: AbortSignal,
+    runtime: ScalingRuntime = REAL_RUNTIME,
   ) {
+    this.#runtime = runtime;
     this.#settings = settings;
     this.#provisioner = provisioner;
     this.#report = report;
@@ -105,11 +107,11 @@ export class Autoscaler {
     while (!signal.aborted) {
       try {
         await this.#round();
-        await sleep(LOOK_EVERY_MS, undefined, { signal });
+        await this.#runtime.sleep(LOOK_EVERY_MS, signal);
       } catch (error) {
         if (signal.aborted) return;
         this.#tell((error as Error).message);
-        await sleep(LOOK_EVERY_MS, undefined, { signal }).catch(() => {});
+        await this.#runtime.sleep(LOOK_EVERY_MS, signal).catch(() => {});
       }
     }
   }
@@ -135,19 +137,17 @@ export class Autoscaler {
     if (await this.#takeIn(connection, state)) return;
     const problem = (await problemOf(connection)) ?? this.#awaitedShards(state);
     if (problem !== undefined) return this.#tell(`nothing is changed: ${problem}`);
-    const loads = await measureLoad(
-      state.members,
-      this.#access(),
-      parseDuration(this.#settings.interval) ?? 0,
-      this.#stopping,
-    );
+    const loads = await measureLoad(state.members, this.#access(), parseDuration(this.#settings.interval) ?? 0, {
+      signal: this.#stopping,
+      runtime: this.#runtime,
+    });
     await this.#follow(connection, state, loads);
   }
 
   /** The load says little until the shards have reached their members. */
   #awaitedShards({ movingShards: shards = 0 }: ClusterState): string | undefined {
-    if (shards !== this.#moving.shards) this.#moving = { shards, sinceMs: performance.now() };
-    const isAwaited = shards > 0 && performance.now() - this.#moving.sinceMs < SHARD_MOVE_MS_MAX;
+    if (shards !== this.#moving.shards) this.#moving = { shards, sinceMs: this.#runtime.nowMs() };
+    const isAwaited = shards > 0 && this.#runtime.nowMs() - this.#moving.sinceMs < SHARD_MOVE_MS_MAX;
     return isAwaited ? movingShardsLine(shards) : undefined;
   }
 
@@ -180,7 +180,7 @@ export class Autoscaler {
     const problems: string[] = [];
     for (const way of this.#ways) {
       try {
-        return await connect({ ...way, ...this.#access() });
+        return await this.#runtime.connect({ ...way, ...this.#access() });
       } catch (error) {
         if ((error as CliError).code !== 'CLI_CANNOT_CONNECT') throw error;
         problems.push(formatAddress(way.host, way.port));
@@ -195,7 +195,7 @@ export class Autoscaler {
     const ours = applicants.map(({ id }) => id).filter((id) => this.#isOurs(id));
     const missing = [...this.#coming.keys()].filter((id) => !ours.includes(id));
     for (const id of missing) {
-      if (performance.now() - (this.#coming.get(id) ?? 0) < START_MS_MAX) continue;
+      if (this.#runtime.nowMs() - (this.#coming.get(id) ?? 0) < START_MS_MAX) continue;
       this.#coming.delete(id);
       this.#leaving.add(id);
       this.#report(`${id} has not asked to join within ${formatDuration(START_MS_MAX)}: giving up on it`);
@@ -213,7 +213,7 @@ export class Autoscaler {
 
   async #commit(connection: Connection, what: string): Promise<void> {
     await connection.command('KVD.CLUSTER', 'COMMIT');
-    this.#changedMs = performance.now();
+    this.#changedMs = this.#runtime.nowMs();
     this.#report(`${what}; kvctl cluster watch shows how the data moves`);
   }
 
@@ -244,7 +244,7 @@ export class Autoscaler {
       return;
     }
     const what = advice.action === 'leave' ? `${leaver} can leave` : `${countOf(advice)} wanted`;
-    const restMs = (parseDuration(this.#settings['cool-down']) ?? 0) - (performance.now() - this.#changedMs);
+    const restMs = (parseDuration(this.#settings['cool-down']) ?? 0) - (this.#runtime.nowMs() - this.#changedMs);
     if (this.#settings['dry-run'] || restMs > 0) {
       const when = this.#settings['dry-run'] ? 'nothing is done: dry run' : 'it waits for the cool-down';
       if (!this.#told.startsWith(what)) this.#tell(`${what}: ${why}; ${when}`);
@@ -269,13 +269,13 @@ export class Autoscaler {
       const id = `${name}-${number}`;
       if (taken.has(id)) continue;
       left--;
-      this.#coming.set(id, performance.now());
+      this.#coming.set(id, this.#runtime.nowMs());
       try {
         await this.#provisioner.add(id, formatAddress(host, port));
       } catch (error) {
         this.#coming.delete(id);
         // Do not retry at once: the problem is likely to last.
-        this.#changedMs = performance.now();
+        this.#changedMs = this.#runtime.nowMs();
         throw error;
       }
     }

@@ -35,6 +35,20 @@ interface Sample {
   readonly freeBytes: number;
 }
 
+/** The time and the network of a measurement. A simulation has its own. */
+export interface ScalingRuntime {
+  nowMs(): number;
+  /** Rejects if the signal aborts. */
+  sleep(durationMs: number, signal?: AbortSignal): Promise<void>;
+  connect(target: ConnectionTarget): Promise<Connection>;
+}
+
+export const REAL_RUNTIME: ScalingRuntime = {
+  nowMs: () => performance.now(),
+  sleep: (durationMs, signal) => sleep(durationMs, undefined, { signal }),
+  connect,
+};
+
 /** With fewer commands than this, the 99th percentile means nothing. */
 const COMMANDS_TO_TELL = 200;
 
@@ -51,14 +65,15 @@ export async function measureLoad(
   members: readonly MemberOfRing[],
   access: Omit<ConnectionTarget, 'host' | 'port'>,
   durationMs: number,
-  signal?: AbortSignal,
+  { signal, runtime = REAL_RUNTIME }: { readonly signal?: AbortSignal; readonly runtime?: ScalingRuntime } = {},
 ): Promise<readonly MemberLoad[]> {
   const connections: Connection[] = [];
+  const sampleAll = () => Promise.all(connections.map((connection) => takeSample(connection, runtime)));
   try {
-    for (const member of members) connections.push(await connectTo(member, access));
-    const before = await Promise.all(connections.map(takeSample));
-    await sleep(durationMs, undefined, { signal });
-    const after = await Promise.all(connections.map(takeSample));
+    for (const member of members) connections.push(await connectTo(member, access, runtime));
+    const before = await sampleAll();
+    await runtime.sleep(durationMs, signal);
+    const after = await sampleAll();
     return members.map((member, index) => between(member, before[index] as Sample, after[index] as Sample));
   } finally {
     for (const connection of connections) connection.close();
@@ -68,9 +83,10 @@ export async function measureLoad(
 async function connectTo(
   { id, host, port }: MemberOfRing,
   access: Omit<ConnectionTarget, 'host' | 'port'>,
+  runtime: ScalingRuntime,
 ): Promise<Connection> {
   try {
-    return await connect({ ...access, host, port });
+    return await runtime.connect({ ...access, host, port });
   } catch (error) {
     if (!(error instanceof CliError) || error.code !== 'CLI_CANNOT_CONNECT') throw error;
     const message = `${id} at ${formatAddress(host, port)} does not answer, and what to do depends on the load of all members; try again when it is back ("kvctl status" shows it)`;
@@ -78,7 +94,7 @@ async function connectTo(
   }
 }
 
-async function takeSample(connection: Connection): Promise<Sample> {
+async function takeSample(connection: Connection, runtime: ScalingRuntime): Promise<Sample> {
   const stats = parseJson(await connection.command('KVD.STATS')) as {
     readonly engine: { readonly tableBytes: number; readonly spaceFreeBytes: number };
     readonly clients: { readonly commandsProcessed: number };
@@ -87,7 +103,7 @@ async function takeSample(connection: Connection): Promise<Sample> {
   };
   const info = String(await connection.command('INFO', 'cpu'));
   return {
-    atMs: performance.now(),
+    atMs: runtime.nowMs(),
     cpuSeconds: numberIn(info, 'used_cpu_sys') + numberIn(info, 'used_cpu_user'),
     cpuLimitCores: stats.cpuLimitCores,
     commands: stats.clients.commandsProcessed,
