@@ -53,10 +53,8 @@ const SUBJECTS: Readonly<Record<string, Readonly<Record<string, Benchmark>>>> = 
     shards: ['shards/main.ts', 'a consistent database with shards: CPU time, balance, failover and a large join'],
     elastic: ['elastic.ts', 'nodes that join and leave under load'],
     autoscale: ['autoscale.ts', 'the autoscaler under a load peak'],
-    'autoscale-simulated': [
-      'simulated/main.ts',
-      'the same in simulated time, which gives the same result on every machine',
-    ],
+    'elastic-simulated': ['simulated/main.ts', 'a burst, a join, a leave and a restart, in simulated time', ['events']],
+    'autoscale-simulated': ['simulated/main.ts', 'the autoscaler, in simulated time', ['autoscale']],
     ring: ['ring/main.ts', 'the balance of the ring, and what a change moves'],
   },
   engine: {

@@ -202,7 +202,7 @@ async function leave(stage: Stage): Promise<void> {
   await stage.site.stop(stage.site.nodes);
 }
 
-async function changeRing({ heavy, site }: Stage, change: 'JOIN' | 'LEAVE'): Promise<void> {
+export async function changeRing({ heavy, site }: Stage, change: 'JOIN' | 'LEAVE'): Promise<void> {
   await until(site, change, () => heavy.ask('KVD.CLUSTER', change, `n${site.nodes}`).then(Boolean, () => false));
   await heavy.ask('KVD.CLUSTER', 'COMMIT');
   await until(site, change, async () => {
@@ -211,7 +211,7 @@ async function changeRing({ heavy, site }: Stage, change: 'JOIN' | 'LEAVE'): Pro
   });
 }
 
-async function untilSettled(site: Site, nodes: number): Promise<void> {
+export async function untilSettled(site: Site, nodes: number): Promise<void> {
   for (const node of numbers(0, nodes)) {
     const client = new Client(site.dial(node));
     await until(site, `the start of n${node}`, async () => {

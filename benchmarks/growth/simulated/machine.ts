@@ -25,6 +25,8 @@ export class Machine {
   #busyUntilMs = 0;
   #usedMs = 0;
   #turns = 0;
+  /** When the running turn began, and the counted work that has been charged. */
+  #running: { readonly startMs: number; work: number } | undefined;
 
   constructor(world: World, id: string, share: number) {
     this.#world = world;
@@ -34,9 +36,11 @@ export class Machine {
     this.runtime = {
       ...base,
       tasks: new InlineRunner({ fileSystem: base.fileSystem, timers: world.timers }),
-      cpu: { limitCores: () => share, periodMs: () => 10, usedMs: () => this.#usedMs },
+      cpu: { limitCores: () => share, periodMs: () => 10, usedMs: () => this.#settled().usedMs },
+      workedMs: () => this.#settled().nowMs - (this.#running?.startMs ?? this.#settled().nowMs),
+      warmUp: async () => ({ requests: 0, errors: 0 }),
       processUsage: () => ({ ...memory, cpuUserUs: 1000 * this.#usedMs, cpuSystemUs: 0 }),
-      idleMs: () => world.nowMs - this.#usedMs / share,
+      idleMs: () => this.#settled().nowMs - this.#usedMs / share,
       turns: () => this.#turns,
     };
   }
@@ -44,18 +48,22 @@ export class Machine {
   /** The world as the node sees it: each callback waits for the node's next turn. */
   #view(): Parameters<typeof runtimeOf>[0] {
     const world = this.#world;
+    const settled = () => this.#settled();
     const network: Network = {
       listen: (address, accept, done) => world.network.listen(address, (socket) => accept(this.#own(socket)), done),
       connect: (address, handlers) => this.#own(world.network.connect(address, this.#queued(handlers))),
     };
     const set = (delayMs: number, callback: () => void) => {
       const timer = { isCleared: false };
-      world.timers.set(delayMs, () => timer.isCleared || this.#add(this.#events, () => timer.isCleared || callback()));
+      world.timers.set(
+        delayMs + settled().nowMs - world.nowMs,
+        () => timer.isCleared || this.#add(this.#events, () => timer.isCleared || callback()),
+      );
       return timer;
     };
     return {
       get nowMs() {
-        return world.nowMs;
+        return settled().nowMs;
       },
       network,
       timers: {
@@ -110,14 +118,26 @@ export class Machine {
     this.#busyUntilMs = Math.max(this.#busyUntilMs, this.#world.nowMs) + cpuMs / this.#share;
   }
 
+  /** Charges the work of the running turn so far. The node's clock is ahead of the world's while the node is busy. */
+  #settled(): Record<'nowMs' | 'usedMs', number> {
+    const [running, total] = [this.#running, work[0] as number];
+    if (running !== undefined) {
+      this.#use((total - running.work) / WORK_PER_MS);
+      running.work = total;
+    }
+    return { nowMs: Math.max(this.#world.nowMs, this.#busyUntilMs), usedMs: this.#usedMs };
+  }
+
   readonly #turn = (): void => {
     if (this.#world.nowMs < this.#busyUntilMs) return this.#world.timers.defer(this.#turn);
-    const before = work[0] as number;
+    this.#running = { startMs: this.#world.nowMs, work: work[0] as number };
     for (const callback of this.#events.splice(0)) callback();
     for (const callback of this.#deferred.splice(0)) callback();
     this.#isPlanned = this.#events.length + this.#deferred.length > 0;
     if (this.#isPlanned) this.#world.timers.defer(this.#turn);
     this.#turns++;
-    this.#use(CALL_MS.poll + ((work[0] as number) - before) / WORK_PER_MS);
+    this.#use(CALL_MS.poll);
+    this.#settled();
+    this.#running = undefined;
   };
 }
