@@ -1,4 +1,5 @@
 /** Clients that send GET and SET on random keys. Requests that come while a connection waits go in its next pipeline. */
+import { hash } from 'node:crypto';
 import { SeedRandom } from '../../../test/simulation/world/random.ts';
 import { Client, type Command } from '../../faults/bystanders/client.ts';
 import type { SimulatedCluster } from './cluster.ts';
@@ -6,6 +7,8 @@ import type { SimulatedCluster } from './cluster.ts';
 const CONNECTIONS_PER_NODE = 32;
 const PEAK_MS = 2000;
 const KEYS_PER_FILL = 10;
+/** Values are parts of this text, which does not compress. */
+const NOISE = hash('shake128', '', { outputLength: 2 ** 22, outputEncoding: 'base64' });
 
 export interface LoadOptions {
   readonly keys: number;
@@ -84,7 +87,8 @@ export class Load {
   }
 
   #set(key: number): Command {
-    return ['SET', `key:${key}`, `${this.#sent}`.padEnd(this.#options.valueBytes, 'v')];
+    const at = this.#random.uint32() % (NOISE.length - this.#options.valueBytes);
+    return ['SET', `key:${key}`, NOISE.slice(at, at + this.#options.valueBytes)];
   }
 
   #request(connection: Connection): Promise<void> {

@@ -11,7 +11,7 @@ import { runtimeOf } from '../../requests/work/cluster.ts';
 import type { World } from '../../requests/work/world.ts';
 
 /** The speed of a slow virtual machine. A faster one would need more requests, and so take longer to simulate. */
-const WORK_PER_MS = 6000;
+const WORK_PER_MS = 3000;
 /** The CPU time of its system calls. */
 const CALL_MS = { poll: 0.05, read: 0.04, write: 0.08, disk: 0.1 } as const;
 

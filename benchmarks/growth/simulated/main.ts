@@ -23,5 +23,7 @@ if (flags.includes('--help')) console.log(`${HELP[name]}\n\n${METHOD}`);
 else {
   const hook = join(import.meta.dirname, '../../faults/bystanders/counted/count-work.ts');
   const args = ['--conditions=source', '--import', hook, join(import.meta.dirname, `${name}.ts`), ...flags];
-  process.exitCode = spawnSync(process.execPath, args, { stdio: 'inherit' }).status ?? 1;
+  // With the weight of a call, the tight loops over all slots would outweigh the requests.
+  const env = { ...process.env, KVD_ROUND_WEIGHT: '0.2' };
+  process.exitCode = spawnSync(process.execPath, args, { stdio: 'inherit', env }).status ?? 1;
 }

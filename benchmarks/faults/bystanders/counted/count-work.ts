@@ -28,7 +28,8 @@ Object.assign(globalThis, { countedWork: work, sampleStack });
 
 const COUNTED = /\/packages\/\w+\/src\/(?!testing\/).*\.ts$/;
 const HAS_BODY = /^(?:(?:Arrow)?Function(?:Declaration|Expression)|(?:For|ForOf|ForIn|While|DoWhile)Statement)$/;
-const COUNT = 'countedWork[0]++>countedWork[1]&&sampleStack()';
+/** A round of a loop counts like a call, unless this variable gives it another weight. */
+const ROUND_WEIGHT = Number(process.env['KVD_ROUND_WEIGHT'] ?? 1);
 
 interface SyntaxNode {
   readonly type?: string;
@@ -51,9 +52,10 @@ function withCounts(source: string): string {
     for (const child of Object.values(value)) visit(child);
     const { type = '', body } = value as SyntaxNode;
     if (!body || !HAS_BODY.test(type)) return;
-    if (body.type === 'BlockStatement') insertions.push([body.start + 1, `${COUNT};`]);
-    else if (type.endsWith('Statement')) insertions.push([body.start, `{${COUNT};`], [body.end, '}']);
-    else insertions.push([body.start, `(${COUNT},`], [body.end, ')']);
+    const count = `(countedWork[0]+=${type.endsWith('Statement') ? ROUND_WEIGHT : 1})>countedWork[1]&&sampleStack()`;
+    if (body.type === 'BlockStatement') insertions.push([body.start + 1, `${count};`]);
+    else if (type.endsWith('Statement')) insertions.push([body.start, `{${count};`], [body.end, '}']);
+    else insertions.push([body.start, `(${count},`], [body.end, ')']);
   };
   visit(parseAst(source, { lang: 'ts' }));
   insertions.sort(([a], [b]) => a - b);

@@ -190,6 +190,7 @@ export class Memtable {
 
 function copyOf(source: Buffer, { start, length }: Span): Buffer {
   const copy = Buffer.allocUnsafeSlow(length);
-  source.copy(copy, 0, start, start + length);
+  // A short buffer lies in V8's heap. Node.js 26 can abort the process if optimized code passes a new one to `copy`.
+  copy.set(source.subarray(start, start + length));
   return copy;
 }

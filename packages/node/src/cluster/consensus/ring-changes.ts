@@ -350,7 +350,7 @@ export class RingChanges {
 
   /** This node's own progress report. */
   #report(): Report {
-    const { placement, copies, currentSlots, votes, formerSlots, holdsShards, isEnrolled, self } = this.#deps.parts;
+    const { placement, copies, currentSlots, formerSlots, holdsShards, isEnrolled, self } = this.#deps.parts;
     const { ring } = placement;
     const standing = ring.standings.get(placement.datacenter ?? '');
     const isNewHere = standing === 'filling' && copies.areInSync(0, SLOT_MAX);
@@ -377,10 +377,14 @@ export class RingChanges {
       epoch: ring.epoch,
       filled,
       isEmptied: formerSlots.isEmptied && !holdsShards() && (standing !== 'leaving' || this.#haveArrived()),
-      directory: votes.directory,
-      mayVote: votes.mayVote(ring),
-      hasForgotten: votes.hasForgotten(ring),
+      ...this.#votingState(),
     };
+  }
+
+  #votingState(): Pick<Report, 'directory' | 'mayVote' | 'hasForgotten'> {
+    const { votes, placement } = this.#deps.parts;
+    const { ring } = placement;
+    return { directory: votes.directory, mayVote: votes.mayVote(ring), hasForgotten: votes.hasForgotten(ring) };
   }
 
   /**
@@ -534,7 +538,7 @@ export class RingChanges {
   #newDirectories(ring: Ring, now: Millis): ReadonlyMap<string, number> {
     const renamed = new Map<string, number>();
     const { self } = this.#deps.parts;
-    const reports = [...this.#reports, [self, this.#report()] as const];
+    const reports = [...this.#reports, [self, this.#votingState()] as const];
     const voters = reports.filter(([id, { mayVote }]) => mayVote && ring.member(id) !== undefined);
     const hasMajority = voters.length * 2 > ring.members.length;
     for (const [id, { directory, mayVote, hasForgotten }] of reports) {
@@ -567,10 +571,11 @@ export class RingChanges {
       settings?.n ?? ring.replicas,
       ...Object.values(settings?.copiesIn ?? {}),
     ]);
+    const covers = new Map<string, ReturnType<typeof coverOf>>();
     return {
       hasRing: (id) => of(id)?.epoch === ring.epoch,
       isFilled: (id, from, to) =>
-        of(id)?.epoch === ring.epoch && of(id)?.filled.some((run) => run.from <= from && to <= run.to) === true,
+        of(id)?.epoch === ring.epoch && covers.getOrInsertComputed(id, () => coverOf(of(id)?.filled ?? []))(from, to),
       isEmptied: (id) => of(id)?.epoch === ring.epoch && of(id)?.isEmptied === true,
       awaitsNewOwners: this.#deps.parts.hasExactDecisions(),
       leastCopies: Math.min(ring.replicas, (config.consistency as Consistency).n, ...smallest),
@@ -606,4 +611,11 @@ export class RingChanges {
 /** The loss of a member can start a change while the home moves. The move then ends after that change. */
 function isHomeMoving({ home, change }: Ring): boolean {
   return home?.former !== undefined && change === undefined;
+}
+
+/** Returns a test for whether the runs cover a range of slots. A step asks that for each of thousands of ranges. */
+function coverOf(runs: Report['filled']): (from: number, to: number) => boolean {
+  const isCovered = new Uint8Array(SLOT_MAX + 1);
+  for (const { from, to } of runs) isCovered.fill(1, from, to + 1);
+  return (from, to) => !isCovered.subarray(from, to + 1).includes(0);
 }

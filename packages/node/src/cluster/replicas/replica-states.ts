@@ -380,8 +380,10 @@ export class ReplicaStates implements Filling {
 
   /** Uses the ring that is being written, because it reaches the disk before anything written now. */
   #statesToStore(): Uint8Array {
-    const states = this.#change === undefined ? this.#states : this.#statesBy(this.#change);
-    return states.map((state, slot) => (state === MISSING && this.isConfirmed(slot) ? FETCHED : state));
+    const states = (this.#change === undefined ? this.#states : this.#statesBy(this.#change)).slice();
+    for (let slot = states.indexOf(MISSING); slot >= 0; slot = states.indexOf(MISSING, slot + 1))
+      if (this.isConfirmed(slot)) states[slot] = FETCHED;
+    return states;
   }
 
   #lose(slot: number): void {

@@ -84,8 +84,8 @@ export class FormerSlots {
     };
     try {
       using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
+      this.#deleteAllButHints(slots, batch, cursor);
       for (const slot of slots) {
-        this.#deleteAllButHints(slot, batch, cursor);
         clearSlot(keeper, batch, slot);
         hints.dropReferences(slot, batch);
         dots.forget(slot, batch);
@@ -115,16 +115,22 @@ export class FormerSlots {
   }
 
   /** The ranges of neighbouring slots leave no gap, so the engine removes their tables without rewriting them. */
-  #deleteAllButHints(slot: number, batch: WriteBatch, cursor: Cursor): void {
+  /** Neighbouring slots share a range delete, because every read has to look through those in the memtable. */
+  #deleteAllButHints(slots: readonly number[], batch: WriteBatch, cursor: Cursor): void {
     const { databases, generations, hints } = this.#deps;
-    let from = slotPrefix(slot);
-    for (const prefix of hints.anyIn(slot) ? databases.prefixes(slot, FAMILY.hints, generations) : []) {
-      cursor.seek(prefix);
-      if (!cursor.next() || !prefix.equals(cursor.key.subarray(0, prefix.length))) continue;
-      batch.deleteRange(from, prefix);
-      from = prefixEnd(prefix) as Buffer;
+    let from: Buffer | undefined;
+    for (const [i, slot] of slots.entries()) {
+      from ??= slotPrefix(slot);
+      for (const prefix of hints.anyIn(slot) ? databases.prefixes(slot, FAMILY.hints, generations) : []) {
+        cursor.seek(prefix);
+        if (!cursor.next() || !prefix.equals(cursor.key.subarray(0, prefix.length))) continue;
+        batch.deleteRange(from, prefix);
+        from = prefixEnd(prefix) as Buffer;
+      }
+      if (slots[i + 1] === slot + 1) continue;
+      batch.deleteRange(from, slotPrefix(slot + 1));
+      from = undefined;
     }
-    batch.deleteRange(from, slotPrefix(slot + 1));
   }
 
   /** Whether the change under way removes this node from the ring. */
