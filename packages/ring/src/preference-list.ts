@@ -14,13 +14,22 @@ export interface PreferenceList {
   readonly fallbacks: readonly string[];
 }
 
+/** A ring that changes has thousands of runs, and the list of each needs the same circle. */
+const circles = new WeakMap<RingView, ReturnType<typeof circleOf>>();
+
+/** The primary of each run, and how many different members these are. */
+function circleOf(ring: RingView): { readonly circle: readonly Member[]; readonly primaries: number } {
+  const circle = ring.runs().map(({ row }) => ring.member(row[0] as string) as Member);
+  return { circle, primaries: new Set(circle).size };
+}
+
 /** `runIndex` is a place in `ring.runs()`; `n` at most the length of its row. */
 export function computePreferenceList(ring: RingView, runIndex: number, n: number): PreferenceList {
   const runs = ring.runs();
   const memberOf = (id: string) => ring.member(id) as Member;
   const row = (runs[runIndex]?.row ?? []).map(memberOf);
-  const circle = runs.map((run) => memberOf(run.row[0] as string));
-  const met = distinctFrom(circle, runIndex, (soFar) => soFar.size === ring.members.length);
+  const { circle, primaries } = circles.getOrInsertComputed(ring, circleOf);
+  const met = distinctFrom(circle, runIndex, (soFar) => soFar.size === primaries);
   // A member may be first for no slot (of tiny weight, or on its way out); it can hold a hint all the same.
   const past = [...new Set([...met, ...ring.members])].filter((member) => !row.includes(member));
   const holders = ring.holders(runs[runIndex]?.from ?? 0).map(memberOf);

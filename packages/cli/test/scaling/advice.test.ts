@@ -28,6 +28,11 @@ test('as many join as the processors need, and no more than there may be', () =>
   expect(advice.reasons).toContain('the maximum is 6 nodes');
 });
 
+test('an estimate of 4.7 nodes adds one to three', () => {
+  const advice = advise(members(3, { cores: 0.94 }), { ...limits, cpuPercent: undefined });
+  expect(advice).toMatchObject({ action: 'join', nodes: 1 });
+});
+
 test('a node with half a core is measured against half a core', () => {
   expect(advise(members(3, { cores: 0.35, cpuLimitCores: 0.5 }), limits)).toEqual({
     action: 'join',

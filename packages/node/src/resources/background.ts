@@ -30,23 +30,20 @@ interface Pace {
   readonly ofSpare: number;
   /** The share of all time under any load. */
   readonly least: number;
-  /**
-   * The share while requests are on time. A node may have no unused time and yet be far from its limit, because requests
-   * get cheaper as their batches grow.
-   */
-  readonly onTime: number;
   readonly transfer?: Transfer;
 }
 
 export const SHARE_MIN = 1 / 8;
 const PACES: Readonly<Record<Backlog | 'usual', Pace>> = {
-  usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN, onTime: 0 },
-  planned: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 6, onTime: 1 / 4, transfer: 'planned' },
-  repair: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 4, onTime: 1 / 3, transfer: 'repair' },
-  delegated: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 2, onTime: 0 },
-  blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4, onTime: 0 },
+  usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN },
+  planned: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 6, transfer: 'planned' },
+  repair: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 4, transfer: 'repair' },
+  delegated: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 2 },
+  blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4 },
 };
 const BY_URGENCY: readonly Backlog[] = ['blocking', 'delegated', 'repair', 'planned'];
+/** Planned work with no more than this share counts as giving way to clients. */
+const GIVING_WAY_SHARE = 1 / 4;
 const BACKLOG_LASTS_MS = 1000;
 /** A step counts at least this long, for the work that follows it: a commit, a message, an answer. */
 const STEP_MS_MIN = 0.25;
@@ -139,10 +136,10 @@ export class BackgroundGroup {
     const pace = this.#paceAt(startMs);
     const allowance = pace.transfer ? clients.transferAllowance(pace.transfer, startMs) : clients.allowance(startMs);
     const isQuiet = clients.isQuiet(startMs);
-    const offered = Math.max(pace.onTime, clients.spare(startMs) * pace.ofSpare) * allowance;
+    const offered = clients.spare(startMs) * pace.ofSpare * allowance;
     const relief = pace.transfer ? clients.relief(startMs) : 1;
     const share = isQuiet ? 1 : relief * Math.max(pace.least, offered);
-    if (pace === PACES.planned && share <= pace.onTime) this.#gaveWayMs = startMs;
+    if (pace === PACES.planned && share <= GIVING_WAY_SHARE) this.#gaveWayMs = startMs;
     const cores = isQuiet ? 1 : clients.cores;
     // The system stops a process that has used up its limit, so the clock would count that time too.
     const cpu = cores < 1 ? runtime.cpu : undefined;

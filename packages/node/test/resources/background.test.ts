@@ -68,11 +68,11 @@ test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms
   expect(shareUnder({ stepMs, requestMs: 10 }).share).toBeCloseTo(SHARE_MIN, 2);
 });
 
-test('a planned change takes most of the unused time, and a quarter of a saturated node whose requests stay on time', () => {
+test('a planned change takes most of the unused time, and a sixth of a saturated node', () => {
   const free = shareUnder({ stepMs: 1, requestMs: 4, backlog: 'planned' });
   expect([free.share > 0.4, free.isGivingWay]).toEqual([true, undefined]);
   const saturated = shareUnder({ stepMs: 1, requestMs: 10, backlog: 'planned' });
-  expect(saturated).toMatchObject({ share: expect.closeTo(1 / 4, 1), isGivingWay: true });
+  expect(saturated).toMatchObject({ share: expect.closeTo(1 / 6, 1), isGivingWay: true });
 });
 
 test.each([

@@ -36,7 +36,8 @@ const REFUSED_SLOTS_MAX = 8;
 const URGENT_AT_ONCE = 4;
 /** A rebuild fetch reserves at most this many slots at a time, so that rounds with other peers can fetch the rest. */
 const CLAIMED_SLOTS = 512;
-const CLAIM_CHECK_MS = 10;
+/** Each check goes through thousands of slots. */
+const CLAIM_CHECK_MS = 100;
 const HINTS_CHECK_MS = 250;
 /**
  * If the peer is still rebuilding, only this many differing slots are exchanged before the leaves of the others are
