@@ -129,6 +129,8 @@ export class Autoscaler {
     this.#ways = [...state.members].sort((a, b) => Number(this.#isOurs(a.id)) - Number(this.#isOurs(b.id)));
     if (state.change !== undefined) {
       if (this.#isOwnChange(state)) return await this.#withdraw(connection);
+      // The cool-down begins at the end of a change, because the work that it leaves behind raises the load.
+      if (state.change.state === 'moving') this.#changedMs = this.#runtime.nowMs();
       const what = state.change.state === 'staged' ? 'staged: commit or abort it' : state.change.state;
       return this.#tell(`a membership change is ${what}`);
     }

@@ -61,7 +61,7 @@ import { ConflictUpkeep } from '../always-writable/maintenance/conflict-upkeep.t
 import { ConflictIndex } from '../always-writable/replica/records/conflict-index.ts';
 import { CONFLICT_INDEX, MemberVersions } from '../peers/member-versions.ts';
 import { Transport } from '../peers/transport.ts';
-import type { OwnBacklog } from '../resources/background.ts';
+import type { Backlog } from '../resources/background.ts';
 import { MemoryAccount } from '../resources/memory-account.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
 import { tooManyBytes } from '../resources/request-budget.ts';
@@ -347,7 +347,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
   const fileTransfer = new FileTransfer({ clock: runtime.clock, background: scheduler.catchUp, throttle });
-  const backlogOfTransfer = (isPlanned: boolean): OwnBacklog =>
+  const backlogOfTransfer = (isPlanned: boolean): Backlog =>
     transferPace(keyspaces.table) === 'fast' ? 'blocking' : isPlanned ? 'planned' : 'repair';
   const tableParts = {
     backlogOfRebuild: (slots: readonly number[]) =>

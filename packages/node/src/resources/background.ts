@@ -17,11 +17,9 @@ import type { Group, GroupTimes } from './group-times.ts';
  * - `planned`: a membership change or a backup moves data. It takes what clients leave. Its least share lets even a
  *   saturated cluster grow.
  * - `repair`: data has too few replicas until the work ends.
- * - `delegated`: a follower does it for a busy leader. If requests are late, that is the leader's doing.
  * - `blocking`: writes wait for the work or soon will, or an operator has chosen speed.
  */
-export type Backlog = OwnBacklog | 'delegated';
-export type OwnBacklog = 'planned' | 'repair' | 'blocking';
+export type Backlog = 'planned' | 'repair' | 'blocking';
 
 interface Pace {
   /** The last step of a slice may exceed this. */
@@ -38,10 +36,9 @@ const PACES: Readonly<Record<Backlog | 'usual', Pace>> = {
   usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN },
   planned: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 6, transfer: 'planned' },
   repair: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 4, transfer: 'repair' },
-  delegated: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 2 },
   blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4 },
 };
-const BY_URGENCY: readonly Backlog[] = ['blocking', 'delegated', 'repair', 'planned'];
+const BY_URGENCY: readonly Backlog[] = ['blocking', 'repair', 'planned'];
 /** Planned work with no more than this share counts as giving way to clients. */
 const GIVING_WAY_SHARE = 1 / 4;
 const BACKLOG_LASTS_MS = 1000;

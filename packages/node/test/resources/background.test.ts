@@ -8,7 +8,7 @@ interface Load {
   readonly stepMs: number;
   /** Requests arrive every 10 ms, and take this long. */
   readonly requestMs?: number;
-  readonly backlog?: 'planned' | 'repair' | 'delegated' | 'blocking';
+  readonly backlog?: 'planned' | 'repair' | 'blocking';
   /** The CPU limit. The model does not enforce it. */
   readonly cores?: number;
   readonly forMs?: number;
@@ -78,7 +78,6 @@ test('a planned change takes most of the unused time, and a sixth of a saturated
 test.each([
   ['planned', 1 / 6],
   ['repair', 1 / 4],
-  ['delegated', 1 / 2],
   ['blocking', 3 / 4],
 ] as const)('while requests are late, %s work keeps the share %f', (backlog, least) => {
   const { share } = shareUnder({ stepMs: 1, requestMs: 2, latencyMs: 12, backlog, forMs: 30_000 });

@@ -101,7 +101,7 @@ export class OutgoingSnapshots {
   /** The follower's part. Without a `point`, it refuses. */
   startFor({ transfer, from, to, term }: SendSnapshot, partition: Partition, point: SnapshotPoint | undefined): void {
     if (point === undefined) return this.#report(transfer, from, true);
-    const backlog = this.#context.backlogOfTransfer(false) === 'blocking' ? 'blocking' : 'delegated';
+    const backlog = this.#context.backlogOfTransfer(false);
     this.#begin(transfer, { from, to, term }, partition, { point, backlog });
   }
 

@@ -8,7 +8,7 @@ import { tableSizeBytesOf } from '@kvd/lsm/internal';
 import { addressOfStorageKey, FAMILY, slotOfAddress, slotPrefix, storageKey } from '@kvd/replication';
 import type { TablePage, TableRequest } from '@kvd/replication/internal';
 import { type FileTransfer, recordSource } from '../../../peers/file-transfer.ts';
-import type { OwnBacklog } from '../../../resources/background.ts';
+import type { Backlog } from '../../../resources/background.ts';
 import type { JobDependencies } from '../../replica/dependencies.ts';
 import { PageBuilder, type PageDependencies } from './page-builder.ts';
 
@@ -31,7 +31,7 @@ export type OutgoingPageDependencies = PageDependencies &
   JobDependencies<'unreadable' | 'scheduler' | 'clock'> & {
     readonly fileTransfer: FileTransfer;
     /** Returns how urgent it is to rebuild replicas of these slots. */
-    readonly backlogOfRebuild: (slots: readonly number[]) => OwnBacklog;
+    readonly backlogOfRebuild: (slots: readonly number[]) => Backlog;
   };
 
 export class OutgoingPage {
@@ -39,7 +39,7 @@ export class OutgoingPage {
   readonly #request: TableRequest;
   readonly #done: (page: TablePage | undefined) => void;
   readonly #builder: PageBuilder;
-  readonly #backlog: OwnBacklog;
+  readonly #backlog: Backlog;
   /** The prefixes of the records of each slot and database, ascending. */
   readonly #places: readonly Buffer[];
   #at = 0;
