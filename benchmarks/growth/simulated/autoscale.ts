@@ -1,4 +1,4 @@
-/** The real autoscaler and real nodes on simulated machines. Half of the requests are writes of 200 bytes. */
+/** The real autoscaler and real nodes on simulated machines. Half of the requests are writes of 200 bytes. The clients use all members. */
 import { Duplex } from 'node:stream';
 import { connect } from '../../../packages/cli/src/kvctl/connection.ts';
 import { Autoscaler } from '../../../packages/cli/src/scaling/autoscale.ts';
@@ -46,7 +46,8 @@ const runtime: ScalingRuntime = {
 };
 const provisioner: Provisioner = {
   add: async (id) => {
-    void cluster.start(added.getOrInsert(id, cluster.nodes + added.size), id);
+    const node = added.getOrInsert(id, cluster.nodes + added.size);
+    void cluster.start(node, id).then(() => load.serve(node));
     nodesMost = Math.max(nodesMost, running.size);
   },
   remove: (id) => cluster.stop(added.get(id) as number),
@@ -64,6 +65,8 @@ console.log(`three nodes serve at most ${peak} requests a second`);
 const beganMs = world.nowMs;
 let lastLine = '';
 const report = (line: string): void => {
+  const leaver = added.get(/^(\S+) leaves/.exec(line)?.[1] ?? '');
+  if (leaver !== undefined) void load.drain(leaver);
   lastLine = line;
   console.log(`${((world.nowMs - beganMs) / 1000).toFixed(0).padStart(4)} s  ${line}`);
 };

@@ -16,15 +16,6 @@ const cluster = new SimulatedCluster(seed);
 const stage = await setUp(cluster, flags.kind, keys);
 const load = new Load(cluster, { keys, valueBytes: 1000, writeEvery: 5, seed });
 
-async function serve(node: number): Promise<void> {
-  const isReady = (): boolean => {
-    const { warmingUp, awaitedDatabase, filling } = cluster.running.get(node) ?? {};
-    return (warmingUp ?? awaitedDatabase ?? filling) === undefined;
-  };
-  while (!isReady()) await cluster.wait(300);
-  load.connect(node);
-}
-
 const EVENTS: Readonly<Record<string, () => Promise<void>>> = {
   async burst() {
     load.rate *= 3;
@@ -33,7 +24,7 @@ const EVENTS: Readonly<Record<string, () => Promise<void>>> = {
   },
   async join() {
     await Promise.all([cluster.start(3), changeRing(stage, 'JOIN')]);
-    await serve(3);
+    await load.serve(3);
   },
   async leave() {
     await load.drain(3);
@@ -45,7 +36,7 @@ const EVENTS: Readonly<Record<string, () => Promise<void>>> = {
     await cluster.stop(2);
     await cluster.wait(DOWN_MS);
     await cluster.start(2);
-    await serve(2);
+    await load.serve(2);
     await untilSettled(cluster, cluster.nodes);
   },
 };

@@ -42,10 +42,20 @@ export class Load {
     this.#cluster = cluster;
     this.#options = options;
     this.#random = new SeedRandom(options.seed).stream('commands');
-    for (let node = 0; node < cluster.nodes; node++) this.connect(node);
+    for (let node = 0; node < cluster.nodes; node++) this.#connect(node);
   }
 
-  connect(node: number): void {
+  /** Sends requests to the node too, once it is ready. */
+  async serve(node: number): Promise<void> {
+    const isReady = (): boolean => {
+      const { warmingUp, awaitedDatabase, filling } = this.#cluster.running.get(node) ?? {};
+      return (warmingUp ?? awaitedDatabase ?? filling) === undefined;
+    };
+    while (!isReady()) await this.#cluster.wait(300);
+    this.#connect(node);
+  }
+
+  #connect(node: number): void {
     for (let i = 0; i < CONNECTIONS_PER_NODE; i++)
       this.#connections.push({ node, client: new Client(this.#cluster.dial(node)), waiting: [], isBusy: false });
   }

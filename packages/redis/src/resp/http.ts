@@ -15,7 +15,7 @@ export function isHttp(args: readonly Buffer[]): boolean {
   if (args.length === 3 && third?.[0] === LETTER_H && third.toString('latin1', 0, 5) === 'HTTP/')
     return METHODS.has(first.toString('latin1'));
   const letter = (first[0] as number) | 0x20;
-  if (letter !== 0x70 && letter !== 0x68) return false;
+  if (!(letter === 0x70 && first.length === 4) && !(letter === 0x68 && first.length === 5)) return false;
   const text = first.toString('latin1').toLowerCase();
   return text === 'host:' || text === 'post';
 }

@@ -509,9 +509,13 @@ export function winningRegister(record: DottedRecord, nowMs: number): LiveValue 
  * deadlines.
  */
 function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
-  if (values.length < 2 || !values.some((value, i) => values.slice(0, i).some((other) => areOneWrite(other, value)))) {
-    return values;
-  }
+  for (let i = 1; i < values.length; i++)
+    for (let j = 0; j < i; j++)
+      if (areOneWrite(values[j] as DottedValue, values[i] as DottedValue)) return withDeadlinesOfRuns(values);
+  return values;
+}
+
+function withDeadlinesOfRuns(values: readonly DottedValue[]): readonly DottedValue[] {
   return values.map((value) => {
     const others = values.filter((other) => other !== value && areOneWrite(other, value));
     if (others.length === 0) return value;

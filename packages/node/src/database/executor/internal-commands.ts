@@ -160,7 +160,11 @@ addInternalCommands([
 
 export function internalSpec(args: readonly Buffer[]): CommandSpec | undefined {
   const name = args[0] as Buffer;
-  return SPECS_BY_LENGTH.get(name.length)?.find((spec) => spells(name, spec.name));
+  const specs = SPECS_BY_LENGTH.get(name.length);
+  // Every command passes here, and a callback would allocate.
+  for (let i = 0; specs !== undefined && i < specs.length; i++)
+    if (spells(name, (specs[i] as CommandSpec).name)) return specs[i];
+  return undefined;
 }
 
 /** What a coordinator must know about an attempt of a blocking command. */

@@ -353,7 +353,8 @@ export class CommandRunner {
   }
 
   refusalOf(write: Planned): Declined | undefined {
-    const [{ generations, copies, placement }, { slot }] = [this.#deps, write];
+    const { generations, copies, placement } = this.#deps;
+    const { slot } = write;
     const isCommands = write.operation.type === 'commands';
     // If the slot lost records to corruption, recount it first. With the old counts, a sorted set would seem to have
     // fewer members than it has.
