@@ -59,7 +59,8 @@ export function isMultiWithOptions(table: CommandTable, args: Command): boolean 
 function multi({ session, overrides, request, reply }: Call): void {
   if (session.queued !== undefined && session.queued !== NOT_BEGUN)
     return reply(failure('ERR MULTI calls can not be nested'));
-  const [commands, requestToken] = [new PackedList(COMMAND), request?.token];
+  const commands = new PackedList(COMMAND);
+  const requestToken = request?.token;
   session.queued = { commands, bytes: 0, isBroken: false, changesRights: false, overrides, requestToken };
   reply(OK);
 }

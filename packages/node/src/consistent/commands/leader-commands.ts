@@ -224,7 +224,8 @@ class LeaderExecutor extends Executor<PagedStore> {
   }
 
   #splitIfLong(spec: CommandSpec, args: Command): Runnable {
-    const [{ store }, { run }] = [this, spec];
+    const { store } = this;
+    const { run } = spec;
     const split = store.onLongWork === 'run' ? undefined : splitOf(store, spec, args);
     if (split === undefined || run === undefined || spec.operation !== undefined)
       return OWN_RUNS.get(spec.name) ?? spec;
