@@ -33,7 +33,8 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
   }
 
   setScore(member: Buffer, score: number): void {
-    const [name, value] = [this.limits.stored(member), binaryOf(orderOfScore(score, NOTHING))];
+    const name = this.limits.stored(member);
+    const value = binaryOf(orderOfScore(score, NOTHING));
     const before = this.elements.get(name);
     if (before === value) return;
     if (before !== undefined) this.#byScore.remove(before + name);
