@@ -11,6 +11,7 @@ export function* argumentsOfAll(queued: readonly Queued[]): Generator<Command, v
 
 /** Adds each PUBLISH to the commands that leave the entry node, because their runner knows the order of the writes. */
 export function withMessages(call: Call, queued: readonly Queued[], there: readonly Queued[]): readonly Queued[] {
+  if (there.length === queued.length) return there;
   const keyed = new Set(there);
   return queued.filter(
     (each) => keyed.has(each) || (isPublish(each.spec) && argumentProblem(call, each.args) === undefined),

@@ -21,7 +21,7 @@ import { isReadOnly } from '../../database/command-traits.ts';
 import type { Call, CommandSpec, Database, DatabaseServices, NamedRequest } from '../../database/database.ts';
 import { encoded } from '../../database/encoded-replies.ts';
 import { IN_SHARD, keysNamed } from '../../database/executor/internal-commands.ts';
-import { afterEarlierMessages } from '../../database/messages/publish.ts';
+import { afterEarlierMessages, hasEarlierMessages } from '../../database/messages/publish.ts';
 import { TRACE } from '../../database/node-stats.ts';
 import { CLIENT_HAS_GONE, STOPPING } from '../../database/reply-errors.ts';
 import { onceCommand, whyNoIdsYet } from '../../database/request-ids.ts';
@@ -206,9 +206,13 @@ function writeRequestsFrom(transactions: readonly ClientTransaction[], place: nu
  * across shards.
  */
 export function runInOrder(transactions: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
-  afterEarlierMessages((transactions[0] as ClientTransaction).call, () => {
-    if (withBodies || !tryReading(transactions)) sendFirst(transactions, most, withBodies);
-  });
+  const { call } = transactions[0] as ClientTransaction;
+  if (hasEarlierMessages(call)) afterEarlierMessages(call, runNow.bind(undefined, transactions, most, withBodies));
+  else runNow(transactions, most, withBodies);
+}
+
+function runNow(transactions: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
+  if (withBodies || !tryReading(transactions)) sendFirst(transactions, most, withBodies);
 }
 
 /**

@@ -64,6 +64,11 @@ export function afterEarlierMessages({ services, session }: Call, done: () => vo
   });
 }
 
+/** Whether `afterEarlierMessages` would wait. */
+export function hasEarlierMessages({ session }: Call): boolean {
+  return UNCONFIRMED.has(session);
+}
+
 /**
  * Queues a PUBLISH of a transaction or a script, to be published later. Returns the number of receivers that the
  * message would have now.
