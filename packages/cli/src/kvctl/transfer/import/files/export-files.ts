@@ -99,8 +99,7 @@ function* entriesOf(
         if (open?.isComplete) yield open;
         open = new ExportedKey(piece, start, format);
       }
-      if (open === undefined || (!piece.isFirst && idOf(open) !== idOf(piece)))
-        throw new SyntaxError('the beginning of a key is missing');
+      if (open === undefined || idOf(open) !== idOf(piece)) throw new SyntaxError('the beginning of a key is missing');
       open.add(piece, cursor.position);
     }
     if (open?.isComplete) yield open;

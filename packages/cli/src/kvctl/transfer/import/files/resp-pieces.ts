@@ -21,7 +21,6 @@ type Arguments = readonly [Buffer, ...Buffer[]];
 type Contents = Omit<Piece, 'database' | 'key'>;
 
 const HEADER_BYTES_MAX = 32;
-const [ZERO, NINE, CARRIAGE_RETURN, LINE_FEED] = [0x30, 0x39, 0x0d, 0x0a];
 /** The commands of an export, with the least and the most arguments. */
 const ARITIES: ReadonlyMap<string, readonly [number, number]> = new Map([
   ['ECHO', [1, 1]],
@@ -139,9 +138,8 @@ function readGroupItem(cursor: ExportCursor, [action, , group = EMPTY, detail, ,
 
 function readCommand(cursor: ExportCursor): readonly [name: string, args: Arguments] {
   const count = readLength(cursor, '*') - 1;
-  const word = readString(cursor);
-  const name = word.toString('latin1', 0, HEADER_BYTES_MAX);
-  const [least, most] = ARITIES.get(name) ?? foreign(shown(word.subarray(0, HEADER_BYTES_MAX)));
+  const name = shown(readString(cursor).subarray(0, HEADER_BYTES_MAX));
+  const [least, most] = ARITIES.get(name) ?? foreign(name);
   if (count < least || count > most) foreign(name);
   const args: [Buffer, ...Buffer[]] = [readString(cursor)];
   while (args.length < count) args.push(readString(cursor));
@@ -160,20 +158,12 @@ function isNext(cursor: ExportCursor, name: string): boolean {
 function readString(cursor: ExportCursor): Buffer {
   const length = readLength(cursor, '$');
   const bytes = cursor.take(length + 2);
-  return endsLine(bytes, length) ? bytes.subarray(0, length) : invalid('the end of a string');
+  return bytes.toString('latin1', length) === '\r\n' ? bytes.subarray(0, length) : invalid('the end of a string');
 }
 
 function readLength(cursor: ExportCursor, prefix: string): number {
-  const line = cursor.line(HEADER_BYTES_MAX);
-  let [at, length] = [1, 0];
-  for (; (line[at] as number) >= ZERO && (line[at] as number) <= NINE; at++)
-    length = 10 * length + (line[at] as number) - ZERO;
-  const isValid = line[0] === prefix.charCodeAt(0) && at > 1 && endsLine(line, at);
-  return isValid && length <= STRING_BYTES_MAX ? length : invalid('a length');
-}
-
-function endsLine(bytes: Buffer, at: number): boolean {
-  return bytes[at] === CARRIAGE_RETURN && bytes[at + 1] === LINE_FEED;
+  const [, found, digits] = /^(.)(\d+)\r\n$/.exec(cursor.line(HEADER_BYTES_MAX).toString('latin1')) ?? [];
+  return found === prefix && Number(digits) <= STRING_BYTES_MAX ? Number(digits) : invalid('a length');
 }
 
 function pairsOf(items: readonly Buffer[]): readonly (readonly [Buffer, Buffer])[] {
