@@ -10,6 +10,7 @@ import { pipeline } from 'node:stream';
 import { createGzip } from 'node:zlib';
 import { CliError } from '../../../errors.ts';
 import type { Terminal } from '../../../terminal.ts';
+import { inPieces } from '../../backup/storage/object-storage.ts';
 
 const OWNER_ONLY = 0o600;
 const OTHERS = 0o007;
@@ -24,7 +25,7 @@ export async function writeExport(
   path: string | undefined,
   terminal: Terminal,
 ): Promise<boolean> {
-  const blocks = inBlocks(chunks);
+  const blocks = inPieces(chunks, BLOCK_BYTES);
   if (path !== undefined) return writeFile(path.endsWith('.gz') ? compressed(blocks) : blocks, path).then(() => true);
   terminal.keepOutputPrivate?.();
   for await (const block of blocks) {
@@ -33,19 +34,6 @@ export async function writeExport(
     if (terminal.isGone) return false;
   }
   return true;
-}
-
-async function* inBlocks(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  const held: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    held.push(chunk);
-    bytes += chunk.length;
-    if (bytes < BLOCK_BYTES) continue;
-    yield Buffer.concat(held.splice(0));
-    bytes = 0;
-  }
-  if (bytes > 0) yield Buffer.concat(held);
 }
 
 /** The pipeline passes an error of the chunks on to the reader of its result. */
