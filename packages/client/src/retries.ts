@@ -39,7 +39,7 @@ export function resolveRetries(options: RetryOptions): Required<RetryOptions> {
 }
 
 export interface Request {
-  /** `read` changes nothing. `write` is a write on keys, which can have an id. `other` is never repeated once it is sent. */
+  /** `read` changes nothing. `write` is a write on keys or a flush, which can have an id. `other` is never repeated once it is sent. */
   readonly kind: 'read' | 'write' | 'other';
   /** Set if the command already has the caller's own id. */
   readonly hasId: boolean;

@@ -57,6 +57,10 @@ interface Parsed {
 /** Bulk strings have the type byte `$`. */
 const AS_BYTES = { 36: Buffer } as TypeMapping;
 
+function isFlush([name]: Words): boolean {
+  return name === 'FLUSHDB' || name === 'FLUSHALL';
+}
+
 export class Sender {
   readonly #retries: Required<RetryOptions>;
   readonly #client: ClientView;
@@ -80,9 +84,9 @@ export class Sender {
     const typeMapping = options.asBytes ? AS_BYTES : this.#commandOptions.typeMapping;
     const { definition, words, firstKey, isRead, transform } = await this.#parse([command, args], typeMapping);
     const all = [...(options.before ?? []), ...words];
-    const isKeyed = firstKey !== undefined && options.takesNoId !== true;
+    const takesId = (firstKey !== undefined || isFlush(words)) && options.takesNoId !== true;
     const request: Request = {
-      kind: isRead ? 'read' : isKeyed ? 'write' : 'other',
+      kind: isRead ? 'read' : takesId ? 'write' : 'other',
       hasId: options.hasId === true,
       idNeedsNoMajority: definition === versionCommands.put || definition === versionCommands.del,
       send: (id, timeout) =>
@@ -97,8 +101,9 @@ export class Sender {
     const firstKey = parsed.find((each) => each.firstKey !== undefined)?.firstKey;
     const { before = [] } = options;
     const rest = [...parsed.map(({ words }) => words), ['EXEC']];
+    const takesId = firstKey !== undefined || rest.some(isFlush);
     const request: Request = {
-      kind: parsed.every(({ isRead }) => isRead) ? 'read' : firstKey === undefined ? 'other' : 'write',
+      kind: parsed.every(({ isRead }) => isRead) ? 'read' : takesId ? 'write' : 'other',
       hasId: options.hasId === true,
       idNeedsNoMajority: false,
       send: (id, timeout) => this.#sendTogether([withId([...before, 'MULTI'], id), ...rest], firstKey, timeout),

@@ -108,10 +108,10 @@ export class ServiceTap {
         others.set(database, known);
         return known;
       },
-      flush: (databases, done, ...layout) =>
-        layout[0] === undefined
-          ? this.#flush(tapped, databases, done)
-          : tapped.services.flush(databases, done, ...layout),
+      flush: (request, done) =>
+        request.layout === undefined && request.id === undefined
+          ? this.#flush(tapped, request.databases, done)
+          : tapped.services.flush(request, done),
     });
   }
 
@@ -204,7 +204,7 @@ export class ServiceTap {
     const { cluster, history, scheduler, tap, acknowledgements } = this.#world;
     const flush = history.flushes.begin(databases, scheduler.nowMs);
     const before = databases.map((database) => services.inDatabase(database).generation());
-    services.flush(databases, (outcome) => {
+    services.flush({ databases }, (outcome) => {
       flush.result = outcome.status;
       flush.endMs = scheduler.nowMs;
       flush.writesBegun = history.begun;

@@ -8,8 +8,7 @@ import type { Checkpoints } from '../backup/checkpoints.ts';
 import type { Applicants } from '../cluster/applicants.ts';
 import type { ForcedPlan } from '../cluster/consensus/forced-ring.ts';
 import type { ClosedDatabases } from '../cluster/databases/closed-databases.ts';
-import type { LayoutName } from '../cluster/databases/database-layout.ts';
-import type { FlushOutcome } from '../cluster/databases/flush.ts';
+import type { FlushOutcome, FlushRequest } from '../cluster/databases/flush.ts';
 import type { ChangeOutcome } from '../cluster/keyspaces/ordered-changes.ts';
 import type { TableChange } from '../cluster/keyspaces/registry.ts';
 import type { Protection } from '../cluster/protection.ts';
@@ -44,12 +43,7 @@ export interface SettingChanges {
 
 export interface Flushing {
   /** Empties the databases at all members, or at none. Without `layout`, each database keeps its own. */
-  flush(
-    databases: readonly number[],
-    done: (outcome: FlushOutcome) => void,
-    layout?: LayoutName,
-    shards?: number,
-  ): void;
+  flush(request: Omit<FlushRequest, 'timeoutMs'>, done: (outcome: FlushOutcome) => void): void;
   readonly closedDatabases: Pick<ClosedDatabases, 'close' | 'open'>;
 }
 

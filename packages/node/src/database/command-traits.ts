@@ -63,6 +63,8 @@ export interface CommandTraits extends Omit<DataCommand, 'subcommands' | 'varian
   readonly local?: boolean;
   /** May not run behind KVD.WITH or KVD.LOCAL. */
   readonly outermost?: boolean;
+  /** The command's own handler makes it take effect once, so it may have a request id, even if it is `outermost`. */
+  readonly takesId?: boolean;
   /**
    * The command takes effect after all earlier commands of its connection and before all later ones. `behind-keys`:
    * this applies only while an earlier command on keys is unanswered; many such commands in a row run concurrently.

@@ -175,6 +175,8 @@ export interface NamedRequest {
   readonly checksum: Buffer;
   /** Set for a blocking command: its first key. All its attempts share one request key, whichever keys they try. */
   readonly waitsOn?: Buffer;
+  /** Set if the id is derived from the client's, for one of several writes. */
+  readonly isStep?: boolean;
 }
 
 /** One invocation of a command: its arguments, the client's session, and the function that sends the reply. */

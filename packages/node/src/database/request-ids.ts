@@ -8,12 +8,11 @@ import { requestKeyOf } from '../key-formats/request-keys.ts';
 import type { Feature } from '../peers/member-versions.ts';
 import { errorIn } from '../resources/error-reply.ts';
 import { sha256 } from '../runtime/node-mac.ts';
-import type { Call, NamedRequest } from './database.ts';
-import { ONCE } from './executor/request-record.ts';
+import { type Call, derivedCall, type NamedRequest } from './database.ts';
+import { MODES, ONCE } from './executor/request-record.ts';
 
 const REQUEST_IDS: Feature = { name: 'request ids', version: 9 };
 const CHECKSUM_BYTES = 8;
-const [ALWAYS, UNLESS_EMPTY] = [Buffer.alloc(0), Buffer.from('unless-empty')];
 
 export function namedRequest(token: Uint8Array, commands: Iterable<Command>): NamedRequest {
   const digest = sha256();
@@ -29,14 +28,22 @@ export function followUpOf(request: NamedRequest): NamedRequest {
   return { ...request, token: request.token.toReversed() };
 }
 
-/** Returns the id for one of several numbered writes that the request makes to a key. */
-export function stepOf(request: NamedRequest, step: number): NamedRequest {
-  return { ...request, token: request.token.with(0, (request.token[0] as number) ^ step) };
+/** Returns the call for one of several writes that a request makes. Step 0 has the request's own id. */
+export function callOfStep(call: Call, step: number | string): Call {
+  if (call.request === undefined || step === 0) return call;
+  const { token, checksum } = call.request;
+  const digest = sha256()
+    .update(token)
+    .update(Buffer.from(`${step}`))
+    .digest('hex');
+  const request = { token: Buffer.from(digest, 'hex').subarray(0, token.length), checksum, isStep: true };
+  return derivedCall(call, { request });
 }
 
 /** Returns the command that makes the write of `key` and its companions take effect once. */
-export function onceCommand({ token, checksum, waitsOn }: NamedRequest, key: Buffer): Command {
-  return [ONCE, requestKeyOf(waitsOn ?? key, token), checksum, waitsOn === undefined ? ALWAYS : UNLESS_EMPTY];
+export function onceCommand({ token, checksum, waitsOn, isStep }: NamedRequest, key: Buffer): Command {
+  const mode = waitsOn === undefined ? (isStep ? MODES.step : MODES.always) : MODES.unlessEmpty;
+  return [ONCE, requestKeyOf(waitsOn ?? key, token), checksum, mode];
 }
 
 /** The error for a request that would work without its id. */

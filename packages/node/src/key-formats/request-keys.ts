@@ -7,11 +7,15 @@
  * data: counts, scans, size limits, events, backups and change logs leave it out.
  */
 import { Buffer } from 'node:buffer';
+import { REQUEST_WINDOW_MS } from '@kvd/replication/internal';
 import { CompanionKeys } from './companion-keys.ts';
 
 const REQUESTS = new CompanionKeys(':kvd:request:', 32);
 /** The bytes that end the key in a record's address. */
 const TERMINATOR_BYTES = 2;
+
+/** A request key outlives the window, because a late retry may wait in a queue, and clocks differ. */
+export const REQUEST_KEPT_MS: number = REQUEST_WINDOW_MS + 30_000;
 
 /** No shorter key is a request key. */
 export const REQUEST_KEY_BYTES_MIN: number = REQUESTS.suffixBytes;

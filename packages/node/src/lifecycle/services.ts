@@ -123,8 +123,7 @@ function grantsOf(
     },
     flushing: {
       closedDatabases: cluster.closedDatabases,
-      flush: (databases, done, layout, shards) =>
-        flush(cluster.keyspaces, { databases, timeoutMs: configured.timeoutMs, layout, shards }, done),
+      flush: (request, done) => flush(cluster.keyspaces, { ...request, timeoutMs: configured.timeoutMs }, done),
     },
     status: { ...status, reports, blockedClients: () => waitingClients.size + parts.consistent.blockedClients },
     backups: {

@@ -65,3 +65,8 @@ export function tooMuch(limit: string): TooMuch {
 export function isOverLimit(reply: RespValue): boolean {
   return reply instanceof ErrorReply && reply.parts.code === 'ERR' && reply.parts.hasNoEffect;
 }
+
+/** Like `isOverLimit`, but also true for a request with an id whose reply is too large to be stored. */
+export function isTooLarge(reply: RespValue): boolean {
+  return isOverLimit(reply) || (reply instanceof ErrorReply && reply.parts.code === 'NOID');
+}

@@ -203,7 +203,7 @@ export class MemoryServices implements DatabaseServices {
     return [...this.#all.keys()].filter((database) => this.#all[database] !== undefined);
   }
 
-  flush(databases: readonly number[], done: (outcome: FlushOutcome) => void): void {
+  flush({ databases }, done: (outcome: FlushOutcome) => void): void {
     if (this.flushOutcome !== undefined) return done(this.flushOutcome);
     for (const database of databases) {
       const services = this.inDatabase(database);

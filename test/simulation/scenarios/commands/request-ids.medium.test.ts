@@ -25,7 +25,8 @@ async function start(settings) {
     socket.send(...lines.map((line) => (Array.isArray(line) ? line : line.split(' '))));
     await scenario.until(() => socket.received.length === lines.length);
     socket.destroy();
-    return textOf(socket.received.at(-1));
+    const last = socket.received.at(-1);
+    return last?.kind === 'simple' ? last.text : textOf(last);
   };
   return { scenario, open, say };
 }
@@ -118,6 +119,42 @@ describe.each(Object.entries(KINDS))('%s', (_, settings) => {
     expect(await say(1, 'SET onone v', 'KVD.WITH REQUEST none MOVE onone 5')).toBe('0');
   });
 
+  test('a retry of a transaction with MOVE and COPY gets the first replies', async () => {
+    const { say } = await start(settings);
+    const multi = ['KVD.WITH REQUEST t MULTI', 'GET ok', 'COPY ok ocopy DB 5', 'MOVE ok 5', 'EXEC'];
+    await say(0, 'SET ok first');
+    expect(await say(0, ...multi)).toBe('first,1,1');
+    await say(0, 'SET ok later', 'SELECT 5', 'DEL ok ocopy');
+    expect(await say(1, ...multi)).toBe('first,1,1');
+    expect([await say(0, 'GET ok'), await say(0, 'SELECT 5', 'DBSIZE')]).toEqual(['later', '0']);
+  });
+
+  test('a retry of a flush keeps what was written since', async () => {
+    const { say } = await start(settings);
+    for (const flush of ['KVD.WITH REQUEST one FLUSHDB', 'KVD.WITH REQUEST all FLUSHALL']) {
+      await say(0, 'SET obefore 1');
+      expect([await say(0, flush), await say(1, 'DBSIZE')], flush).toEqual(['OK', '0']);
+      await say(1, 'SET oafter 1');
+      expect([await say(2, flush), await say(0, flush), await say(1, 'KEYS *')], flush).toEqual(['OK', 'OK', 'oafter']);
+    }
+    expect(await say(1, 'KVD.WITH REQUEST all FLUSHALL SYNC')).toMatch(/the request id was used for another/);
+    expect(await say(1, 'DBSIZE')).toBe('1');
+  });
+
+  test('concurrent attempts of a blocked pop on several slots take one element', async () => {
+    const { scenario, open, say } = await start(settings);
+    const pop = 'KVD.WITH REQUEST pop BLPOP uhigh ulow 0';
+    const sockets = [0, 1].map((node) => open(scenario.machine(node)));
+    for (const socket of sockets) socket.send(pop.split(' '));
+    await scenario.wait(500);
+    await Promise.all([say(2, 'RPUSH ulow a b'), say(0, 'RPUSH uhigh a b')]);
+    await scenario.wait(2000);
+    const reply = await say(2, pop);
+    expect(reply).toMatch(/^u(high|low),a$/);
+    expect(sockets.map(({ received }) => received.map(textOf))).toEqual([[reply], [reply]]);
+    expect([await say(2, 'LLEN uhigh'), await say(2, 'LLEN ulow')].sort()).toEqual(['1', '2']);
+  });
+
   test('a MOVE that is retried after a crash at any moment leaves its key in the target alone', async () => {
     const { scenario, open, say } = await start({ ...settings, timeoutMs: 1000 });
     const states = new Set();
@@ -204,6 +241,34 @@ describe.each(Object.entries(KINDS))('%s', (_, settings) => {
     await scenario.until(() => running === 0);
     expect(retries).toBeGreaterThan(0);
     expect((await say(0, 'LRANGE ulog 0 -1')).split(',')).toEqual(replies);
+  });
+});
+
+describe('a write that needs steps', () => {
+  const numbers = (count) => Array.from({ length: count }, (_, i) => `${i}`);
+  const named = (id, ...words) => ['KVD.WITH', 'REQUEST', id, ...words];
+
+  test('takes effect once, although its entry node dies and two retries overlap', async () => {
+    const { scenario, open, say } = await start({ consistent: false, timeoutMs: 1000 });
+    const push = named('push', 'RPUSH', 'ulist', ...numbers(5000));
+    open(scenario.machine(0)).send(push);
+    while ((await say(1, 'LLEN ulist')) === '0');
+    await scenario.restart(scenario.machine(0));
+    await scenario.wait(8000);
+    expect(Number(await say(1, 'LLEN ulist'))).toBeLessThan(5000);
+    expect(await Promise.all([say(1, push), say(2, push)])).toEqual(['5000', '5000']);
+    expect(await say(0, 'LRANGE ulist 0 -1')).toBe(numbers(5000).join());
+  });
+
+  test('does not undo later writes to many keys', async () => {
+    const { say } = await start({ consistent: false });
+    const keys = ['o{t}0', ...numbers(999).map((n) => `o{t}x${n}`), 'o{t}0', 'o{t}1', 'oother'];
+    const mset = named('set', 'MSET', ...keys.flatMap((key, i) => [key, `${i}`]));
+    const del = named('del', 'DEL', ...keys);
+    expect([await say(0, mset), await say(0, 'GET o{t}0'), await say(0, del)]).toEqual(['OK', '1000', '1002']);
+    await say(0, 'SET o{t}1 later');
+    expect([await say(1, mset), await say(1, del), await say(1, 'KEYS *')]).toEqual(['OK', '1002', 'o{t}1']);
+    expect(await say(1, 'GET o{t}1')).toBe('later');
   });
 });
 

@@ -100,15 +100,18 @@ function stepsIfTooMuch(call: Call, { name, pop }: CommandSpec, keys: readonly B
   return derivedCall(call, { reply });
 }
 
-function stepwise<How>(
+/** Runs a command in steps. A command with a request id goes on without its client, whose retry gets the result. */
+export function stepwise<How>(
   call: Call,
   keys: readonly Buffer[],
   how: How,
   runAll: (call: Call, how: How, run: RunStep) => void,
+  numbered?: { sender(call: Call): RunStep },
 ): void {
   withKeyPinned(call, keys[0] as Buffer, (pinned) => {
-    const steps = withSteps(pinned);
-    runAll(steps, how, (args, reply) => runOneThere(steps, { commands: [args], keys, isReadOnly: false }, reply));
+    const steps = withSteps(pinned, { outlivesClient: numbered !== undefined });
+    const plain: RunStep = (args, reply) => runOneThere(steps, { commands: [args], keys, isReadOnly: false }, reply);
+    runAll(steps, how, numbered?.sender(steps) ?? plain);
   });
 }
 

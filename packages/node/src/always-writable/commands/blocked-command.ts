@@ -21,9 +21,10 @@ import { TIMER_MS_MAX } from '../../runtime/next-step.ts';
 import type { TimerHandle, Timers } from '../../runtime/runtime.ts';
 import { type Blocked, Session } from '../../sessions/session.ts';
 import type { WriteFailure } from '../requests/request.ts';
-import { runOneThere, runThere } from './at-coordinator.ts';
+import { type CommandsThere, type OnReplies, runOneThere, runThere } from './at-coordinator.ts';
 import { writeFailed } from './failures.ts';
 import { consistencyOf } from './key-requests.ts';
+import type { AttemptLog } from './steps/named-steps.ts';
 
 /** The delay after an attempt that certainly did nothing because nodes are unreachable or busy. */
 const RETRY_MS = 100;
@@ -35,7 +36,9 @@ export class BlockedCommand implements Waiter, Blocked {
   readonly #call: Call;
   readonly #wait: Wait;
   readonly #timers: Timers;
-  readonly #first: Attempt[];
+  /** Set if the command has a request id and keys of several slots. */
+  readonly #log: AttemptLog | undefined;
+  #firstAttemptsMade = 0;
   /** The indexes of the keys that were written since their last attempt began. */
   readonly #woken = new Set<number>();
   #isWaiting = false;
@@ -49,11 +52,11 @@ export class BlockedCommand implements Waiter, Blocked {
   /** Set while consecutive attempts fail: the latest error, and the time of the first failure. */
   #failing: { readonly error: RespValue; readonly sinceMs: number } | undefined;
 
-  constructor(call: Call, wait: Wait) {
+  constructor(call: Call, wait: Wait, log?: AttemptLog) {
     this.#call = call;
     this.#wait = wait;
     this.#timers = call.services.runtime.clientTimers ?? call.services.runtime.timers;
-    this.#first = [...wait.first];
+    this.#log = log;
     this.database = call.services.database;
     this.keys = wait.keys.filter(firstsOf());
     this.queue = wait.queue;
@@ -92,12 +95,11 @@ export class BlockedCommand implements Waiter, Blocked {
 
   #goOn(): void {
     if (this.#isRunning) return;
-    const first = this.#first.shift();
-    if (first !== undefined) return this.#run(first, undefined);
+    if (this.#firstAttemptsMade < this.#wait.first.length) return this.#run(~this.#firstAttemptsMade++);
     if (this.#ending !== undefined) return this.#end(this.#ending);
     if (!this.#isWaiting) return this.#beginWaiting();
     const index = [...this.#woken].reduce((least, each) => Math.min(least, each), Infinity);
-    if (this.#woken.delete(index)) this.#run(this.#wait.again(this.keys[index] as Buffer), index);
+    if (this.#woken.delete(index)) this.#run(index);
   }
 
   #beginWaiting(): void {
@@ -111,17 +113,22 @@ export class BlockedCommand implements Waiter, Blocked {
     if (this.#wait.endsWithKey) for (const index of this.keys.keys()) this.wake(index);
   }
 
+  #attemptOf(choice: number): Attempt {
+    return choice < 0 ? (this.#wait.first[~choice] as Attempt) : this.#wait.again(this.keys[choice] as Buffer);
+  }
+
   /**
-   * Makes one attempt to run the command. `index` is the index of the key that has woken the client, or undefined for a
-   * first attempt.
+   * Makes one attempt to run the command. `choice` is the index of the key that has woken the client, or the bitwise
+   * complement of the index of a first attempt.
    */
-  #run({ args, keys, beside }: Attempt, index: number | undefined): void {
+  #run(choice: number): void {
+    const [own, index] = [this.#attemptOf(choice), choice < 0 ? undefined : choice];
     const { services, session } = this.#call;
     const denial = whyNotPermitted(services, session, this.#call.args);
     if (denial !== undefined) return this.#end(denial);
     const { isReadOnly } = this.#wait;
     let earlyReply: Uint8Array | undefined;
-    const consistency = consistencyOf(this.#call, keys[0]);
+    const consistency = consistencyOf(this.#call, own.keys[0]);
     // Ask the coordinator to report a popped element before the write is confirmed, so that a failure cannot lose the
     // element. A pop that is an exact decision needs no such report, because it removes nothing until it is committed.
     const isFinal = isReadOnly || 'refusal' in consistency || entryOf(services).isExact(consistency);
@@ -137,18 +144,24 @@ export class BlockedCommand implements Waiter, Blocked {
       finished(() => this.#failed(failure, index, earlyReply));
       return true;
     };
-    const commands = [attemptOf(args, { isFirst: index === undefined, reportTo: early?.name })];
-    if (beside !== undefined) commands.push(beside.args);
+    const requestOf = (chosen: number): CommandsThere => {
+      const { args, keys, beside } = chosen === choice ? own : this.#attemptOf(chosen);
+      const commands = [attemptOf(args, { isFirst: chosen < 0, reportTo: early?.name })];
+      if (beside !== undefined) commands.push(beside.args);
+      return { commands, keys, isReadOnly, recover };
+    };
     const call = derivedCall(this.#call, { reply: (refusal) => finished(() => this.#end(refusal)) });
-    this.#isRunning = true;
-    runThere(call, { commands, keys, isReadOnly, recover }, (replies) => {
+    const answered: OnReplies = (replies) => {
       const [reply, besideReply] = replies as readonly [RespValue, RespValue];
       this.#failing = undefined;
       if (!isNothing(reply)) return finished(() => this.#found(reply));
-      const againInMs = beside?.took(besideReply);
+      const againInMs = own.beside?.took(besideReply);
       if (index !== undefined) this.#wakeAfter(index, againInMs);
       finished(() => this.#goOn());
-    });
+    };
+    this.#isRunning = true;
+    if (this.#log === undefined) runThere(call, requestOf(choice), answered);
+    else this.#log.run(call, choice, requestOf, answered);
   }
 
   #failed(failure: WriteFailure, index: number | undefined, earlyReply: Uint8Array | undefined): void {

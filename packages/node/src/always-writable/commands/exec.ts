@@ -47,7 +47,8 @@ export function execInSlot(client: Call, { queued, watched, publishesHere }: Que
     return watched.length === 0 ? execAcrossSlots(call, there, done) : call.reply(CROSS_SLOT_ERROR);
   }
   const seen = compactSeenKeys(seenKeys(call, watched, slot));
-  const isRead = there.every(({ spec }) => isReadOnly(spec));
+  // With an id, even the replies of reads are stored, because the commands that run after them may change their keys.
+  const isRead = call.request === undefined && there.every(({ spec }) => isReadOnly(spec));
   const sent = isRead || publishesHere ? there : withMessages(call, queued, there);
   const commands = compactCommands(argumentsOfAll(sent));
   // One key stands for all, which would fill the heap while the request waits.

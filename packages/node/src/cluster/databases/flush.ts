@@ -13,8 +13,11 @@
  *
  * If a member still misses the flush, the writes that it accepts after the time of the flush are kept
  * (maintenance/expiry/late-writes.ts).
+ *
+ * The answers also bring the request ids of earlier flushes. A retry raises nothing, and only waits for all members.
  */
 import { type LayoutName, layoutOf, nextGeneration } from './database-layout.ts';
+import { type FlushId, type FlushIdState, stateOfFlushId, withFlushId } from './flush-ids.ts';
 import { withFlushTime } from './flush-times.ts';
 import type { KeyspaceSpread, SpreadResult } from '../keyspaces/spread.ts';
 
@@ -24,7 +27,9 @@ import type { KeyspaceSpread, SpreadResult } from '../keyspaces/spread.ts';
  */
 export type FlushOutcome =
   | { readonly status: 'ok'; readonly members: number }
-  | { readonly status: 'failed' | 'indeterminate'; readonly detail: string };
+  | { readonly status: 'failed' | 'indeterminate'; readonly detail: string }
+  /** Nothing was dropped, because of the request id. */
+  | { readonly status: 'refused'; readonly detail: Exclude<FlushIdState, 'new' | 'done'> };
 
 export interface FlushRequest {
   readonly databases: readonly number[];
@@ -38,6 +43,7 @@ export interface FlushRequest {
   readonly layout?: LayoutName | undefined;
   /** The number of shards, for the layout `consistent`. */
   readonly shards?: number | undefined;
+  readonly id?: FlushId | undefined;
 }
 
 export function flush(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: FlushOutcome) => void): void {
@@ -54,15 +60,23 @@ export function flush(spread: KeyspaceSpread, request: FlushRequest, done: (outc
 }
 
 function raise(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: FlushOutcome) => void): void {
-  const { databases, timeoutMs } = request;
+  const { databases, timeoutMs, id } = request;
+  let state: FlushIdState = 'new';
   spread.change(
-    (table, stamp) =>
-      databases.reduce((before, database) => {
+    (table, stamp) => {
+      if (id !== undefined) state = stateOfFlushId(table, id, stamp);
+      if (state !== 'new') return table;
+      const emptied = databases.reduce((before, database) => {
         const after = before.withGeneration(database, flushed(before.generationOf(database), request));
         return after === before ? before : withFlushTime(after, { database, timeoutMs }, stamp);
-      }, table),
+      }, table);
+      return id === undefined ? emptied : withFlushId(emptied, id, stamp);
+    },
     timeoutMs,
-    (error, result) => done(error === undefined ? raised(result) : notStored(error)),
+    (error, result) => {
+      if (state === 'reused' || state === 'no-room') done({ status: 'refused', detail: state });
+      else done(error === undefined ? raised(result) : notStored(error));
+    },
   );
 }
 

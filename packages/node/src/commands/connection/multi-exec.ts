@@ -15,7 +15,7 @@ import {
   type Queued,
 } from '../../database/database.ts';
 import { isPublish } from '../../database/messages/publish.ts';
-import { cannotHaveId, namedRequest, whyNoIdsYet } from '../../database/request-ids.ts';
+import { callOfStep, cannotHaveId, namedRequest, whyNoIdsYet } from '../../database/request-ids.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { run } from '../../database/run-command.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
@@ -155,7 +155,8 @@ export function execSpec(
     handler: (call) => {
       const refusal = isBroken ? BROKEN : requestToken && whyNoId(call, queued);
       if (refusal !== undefined) return call.reply(refusal);
-      const request = requestToken && namedRequest(requestToken, watched.length > 0 ? namesOf(queued) : commands);
+      const isNamed = requestToken !== undefined && !queued.every(({ spec }) => isReadOnly(spec));
+      const request = isNamed ? namedRequest(requestToken, watched.length > 0 ? namesOf(queued) : commands) : undefined;
       exec(derivedCall(call, { overrides, request }), queued, watched, publishesHere);
     },
   };
@@ -170,7 +171,7 @@ function namesOf(queued: readonly Queued[]): readonly Command[] {
 function whyNoId(call: Call, queued: readonly Queued[]): RespValue | undefined {
   const hasWrite = queued.some(({ spec }) => spec.handler === undefined && !isReadOnly(spec));
   const apart = queued.find(
-    ({ spec }) => spec.handler !== undefined && !isReadOnly(spec) && !(hasWrite && isPublish(spec)),
+    ({ spec }) => spec.handler !== undefined && !isReadOnly(spec) && !spec.takesId && !(hasWrite && isPublish(spec)),
   );
   if (apart === undefined) return whyNoIdsYet(call);
   return cannotHaveId(`${apart.spec.name.toUpperCase()} does not run within the atomic write of a transaction`);
@@ -230,7 +231,8 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
         if (!isWithinCall) goOn();
       };
       const denial = whyNotPermitted(services, call.session, args, 'multi');
-      if (denial === undefined) run(services.commandTable.resolve(args), derivedCall(call, { args, reply }));
+      const own = derivedCall(callOfStep(call, `queued ${begun}`), { args, reply });
+      if (denial === undefined) run(services.commandTable.resolve(args), own);
       else reply(denial);
       isWithinCall = false;
       if (!replies.has(next)) return;

@@ -5,7 +5,6 @@ import { type Call, type CommandSpec, type CommandTable, derivedCall, type Resol
 import { cannotHaveId, namedRequest, whyNoIdsYet } from '../../database/request-ids.ts';
 import { run } from '../../database/run-command.ts';
 import { readOptions } from '../common/consistency-options.ts';
-import { usesTwoDatabases } from '../keys/move.ts';
 import { family } from '../spec-builders.ts';
 import { ONE_COUNT } from './kvd-session.ts';
 
@@ -18,15 +17,15 @@ function runWith(call: Call): void {
   const args = call.args.slice(prefix.commandAt);
   if (args.length === 0) return call.reply(wrongArity('kvd.with'));
   const resolved = call.services.commandTable.resolve(args);
-  if (resolved.spec?.outermost || resolved.spec?.group === 'connection') {
-    return call.reply(notAllowedBehind('KVD.WITH', resolved, ONLY_KEYS));
-  }
   const { overrides, requestToken } = prefix;
   const { spec } = resolved;
+  const isForId = spec?.takesId === true && requestToken !== undefined;
+  if ((spec?.outermost && !isForId) || spec?.group === 'connection')
+    return call.reply(notAllowedBehind('KVD.WITH', resolved, ONLY_KEYS));
   // A read needs no id, because it can run any number of times.
   if (requestToken === undefined || spec === undefined || isReadOnly(spec))
     return run(resolved, derivedCall(call, { args, overrides }));
-  const refusal = usesTwoDatabases(args) ? whyNoIdsYet(call) : whyNoId(resolved);
+  const refusal = isForId ? whyNoIdsYet(call) : whyNoId(resolved);
   if (refusal !== undefined) return call.reply(refusal);
   run(resolved, derivedCall(call, { args, overrides, request: namedRequest(requestToken, [args]) }));
 }

@@ -44,7 +44,7 @@ export function changeLayout(call: Call<Services>, layout: LayoutName, shards: n
     const isReady = (): boolean => outcome.status !== 'ok' || kindOf(services).status?.isSettled !== false;
     open(() => whenTrue(call, GROUP_MS, isReady, () => call.reply(flushReply(call, outcome))));
   };
-  const flush = (): void => services.flush([database], changed, layout, shards);
+  const flush = (): void => services.flush({ databases: [database], layout, shards }, changed);
   ifNoKeys(call, () =>
     closedDatabases.close(database, (error, { missing }) => {
       if (error !== undefined || missing.length > 0) return closed.reply(notAllMembers(missing, error));

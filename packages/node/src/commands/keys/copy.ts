@@ -6,14 +6,15 @@ import type { Buffer } from 'node:buffer';
 import { readCopyOptions } from '@kvd/redis';
 import { isCopyWithDatabase, withoutOwnDatabase } from '../../database/argument-checks.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
-import { bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
+import { bytesOfReply, isNothing, numberAt } from '../../database/encoded-replies.ts';
 import { REPLY_WITH } from '../../database/executor/internal-commands.ts';
 import { run } from '../../database/run-command.ts';
 import { callIn, contentsIn, readsOf, transact, writeOf } from './across-databases.ts';
 
 export function withCopyToDatabase(spec: CommandSpec): CommandSpec {
   const { run: _, ...traits } = spec;
-  return { ...spec, variant: { ...traits, appliesTo: isCopyWithDatabase, handler: copyToDatabase, alone: true } };
+  const own = { appliesTo: isCopyWithDatabase, handler: copyToDatabase, alone: true, takesId: true };
+  return { ...spec, variant: { ...traits, ...own } };
 }
 
 function copyToDatabase(call: Call): void {
@@ -31,7 +32,7 @@ function copyToDatabase(call: Call): void {
     const write = contents ? writeOf(inTarget, { command: 'copy', key: to, replaces }, contents) : [REPLY_WITH, to];
     if (write === undefined) return;
     transact(inTarget, { commands: [write], key: to, isReadOnly: false }, ([copied = null]) =>
-      call.reply(numberAt(bytesOfReply(copied)).value),
+      call.reply(isNothing(copied) ? 0 : numberAt(bytesOfReply(copied)).value),
     );
   });
 }

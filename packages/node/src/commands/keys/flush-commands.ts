@@ -4,7 +4,9 @@
  */
 
 import { errorOf, failure, OK, type RespValue } from '@kvd/redis';
+import { ID_REUSED } from '@kvd/replication/internal';
 import { isConsistent } from '../../cluster/databases/database-layout.ts';
+import { FLUSH_IDS_MAX } from '../../cluster/databases/flush-ids.ts';
 import type { FlushOutcome } from '../../cluster/databases/flush.ts';
 import { checkFlushOptions, flushProblem } from '../../database/argument-checks.ts';
 import {
@@ -15,6 +17,7 @@ import {
   kindOf,
   type DatabaseServices,
 } from '../../database/database.ts';
+import { cannotHaveId } from '../../database/request-ids.ts';
 import { ALL_DATABASES } from '../../database/rights/permissions.ts';
 import { ask } from '../../database/run-command.ts';
 import type { Granted } from '../grants.ts';
@@ -30,11 +33,11 @@ function flushDatabases(call: Call<Services>, name: string, databases: readonly 
   if (problem !== undefined) return call.reply(problem);
   for (const database of databases) checkTakesWrites(call, database);
   const keys = keysIn(services, databases);
-  services.flush(databases, (outcome) => {
+  services.flush({ databases, id: call.request }, (outcome) => {
     const detail = outcome.status === 'ok' ? undefined : { detail: outcome.detail };
     const database = databases.length === 1 ? services.database : 'all';
     const fields = { client: session.described, command: name, database, keys };
-    const level = outcome.status === 'failed' ? 'info' : 'warn';
+    const level = outcome.status === 'failed' || outcome.status === 'refused' ? 'info' : 'warn';
     services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
     const consistent =
       outcome.status === 'ok'
@@ -75,6 +78,9 @@ export function flushReply({ session }: Call, outcome: FlushOutcome): RespValue 
       return failure(`CLUSTERDOWN kvd: ${outcome.detail}`);
     case 'indeterminate':
       return failure(`UNCERTAIN kvd: ${outcome.detail}`);
+    case 'refused':
+      if (outcome.detail === 'reused') return failure(ID_REUSED);
+      return cannotHaveId(`a node takes at most ${FLUSH_IDS_MAX} flushes with an id in 150 s`);
   }
 }
 
@@ -84,6 +90,7 @@ const flush = family({
   group: 'server',
   alone: true,
   outermost: true,
+  takesId: true,
 });
 
 export const FLUSH_COMMANDS: readonly CommandSpec<Services>[] = [

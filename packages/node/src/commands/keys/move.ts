@@ -25,7 +25,7 @@ import {
   MOVE_UNDO,
   REPLY_WITH,
 } from '../../database/executor/internal-commands.ts';
-import { stepOf } from '../../database/request-ids.ts';
+import { callOfStep } from '../../database/request-ids.ts';
 import { callIn, checkTakesWrites, contentsIn, readsOf, transact, writeOf } from './across-databases.ts';
 
 const ATTEMPTS_MAX = 8;
@@ -52,16 +52,23 @@ function move(call: Call, attempt = 0): void {
   if (inTarget.services.database === services.database)
     throw new Refused('ERR source and destination objects are the same');
   const retry = (): void => (attempt + 1 < ATTEMPTS_MAX ? move(call, attempt + 1) : reply(KEEPS_CHANGING));
-  const step = (of: Call, number: number): Call => derivedCall(of, { request: request && stepOf(request, number) });
   const create = (commands: readonly Command[], seen: readonly Uint8Array[]): void =>
-    transact(step(inTarget, 2 * attempt), { commands, key, isReadOnly: false, needsVersion: true }, (all, version) => {
-      const [created, checksum, stored] = all.map(bytesOfReply) as [Buffer, Buffer, Buffer?];
-      if (numberAt(created).value === 0) return reply(0);
-      const [readVersion, readChecksum] = (stored === undefined ? seen : bulkStrings(stored)) as [Uint8Array, Buffer];
-      const source = { call: step(call, attempt), version: readVersion, checksum: readChecksum };
-      const target = { call: step(inTarget, 2 * attempt + 1), version, checksum: bulkStrings(checksum)[0] as Buffer };
-      deleteOne({ source, target }, retry);
-    });
+    transact(
+      callOfStep(inTarget, 2 * attempt),
+      { commands, key, isReadOnly: false, needsVersion: true },
+      (all, version) => {
+        const [created, checksum, stored] = all.map(bytesOfReply) as [Buffer, Buffer, Buffer?];
+        if (created[0] !== INTEGER || numberAt(created).value === 0) return reply(0);
+        const [readVersion, readChecksum] = (stored === undefined ? seen : bulkStrings(stored)) as [Uint8Array, Buffer];
+        const source = { call: callOfStep(call, attempt), version: readVersion, checksum: readChecksum };
+        const target = {
+          call: callOfStep(inTarget, 2 * attempt + 1),
+          version,
+          checksum: bulkStrings(checksum)[0] as Buffer,
+        };
+        deleteOne({ source, target }, retry);
+      },
+    );
   transact(call, { commands: readsOf(call, key), key, isReadOnly: true, needsVersion: true }, (replies, version) => {
     const contents = contentsIn(call, replies);
     // An earlier run may have moved the key. Three commands without effect then get its three replies.
@@ -110,6 +117,7 @@ export const MOVE_COMMAND: CommandSpec = {
   group: 'generic',
   keyFlags: ['RW', 'access', 'update'],
   alone: true,
+  takesId: true,
   handler(call) {
     checkTakesWrites(call, call.services.database);
     move(call);

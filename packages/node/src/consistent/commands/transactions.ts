@@ -39,7 +39,7 @@ export const execAtLeader: Database['exec'] = (call, { queued, watched, publishe
   runAtLeader({
     commands: new PackedList(COMMAND, argumentsOfAll(sent)),
     watched: watched.map(({ key, version }) => ({ key, version })),
-    isReadOnly: sent.every(({ spec }) => isReadOnly(spec) || spec.name === 'time'),
+    isReadOnly: call.request === undefined && sent.every(({ spec }) => isReadOnly(spec) || spec.name === 'time'),
     call,
     done: (replies) => done(repliesOf(sent, replies)),
   });

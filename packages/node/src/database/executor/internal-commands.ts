@@ -140,7 +140,7 @@ addInternalCommands([
   { ...WHOLE_KEY, name: MOVE_FROM, arity: 3, run: deleteMoved },
   { ...WHOLE_KEY, name: MOVE_UNDO, arity: 3, run: deleteMoved },
   internal(WATCH_AFTER, () => null),
-  internal(REPLY_WITH, (_, args) => args.slice(2), { lastKey: 1 }),
+  internal(REPLY_WITH, (_, args) => (args.length > 2 ? args.slice(2) : null), { lastKey: 1 }),
   { ...ONE_KEY, name: String(COPY_TO), arity: -5, flags: ['write', 'denyoom'], group: 'generic', run: copyTo },
   internal<Store>(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),

@@ -4,16 +4,22 @@
  * with its changes. If that key exists, the commands do not run, and the stored replies are returned.
  *
  * With the mode `unless-empty`, a null reply is not stored: a blocking command that has found nothing tries again.
+ * With the mode `step`, the transaction is one of several writes of a request, and its replies are kept for longer.
  */
 import { Buffer } from 'node:buffer';
 import { type Command, encodeReply, type RespProtocol, type RespValue, type Store, TooMuch } from '@kvd/redis';
-import { fields, ID_REUSED, REQUEST_WINDOW_MS } from '@kvd/replication/internal';
-import { tokenOfRequestKey } from '../../key-formats/request-keys.ts';
+import { fields, ID_REUSED } from '@kvd/replication/internal';
+import { REQUEST_KEPT_MS, tokenOfRequestKey } from '../../key-formats/request-keys.ts';
 import { encoded, isNothing } from '../encoded-replies.ts';
 
 export const ONCE: Buffer = Buffer.from('run-request-once');
-/** A request key outlives the window, because a late retry may wait in a queue, and clocks differ. */
-const KEPT_MS = REQUEST_WINDOW_MS + 30_000;
+/** A retry goes through all earlier steps first, and may lose time at each of them. */
+const STEP_KEPT_MS = 15 * 60_000;
+export const MODES: Readonly<Record<'always' | 'unlessEmpty' | 'step', Buffer>> = {
+  always: Buffer.alloc(0),
+  unlessEmpty: Buffer.from('unless-empty'),
+  step: Buffer.from('step'),
+};
 const OTHER_PROTOCOL = 'ERR kvd: the request has run, but its reply is in another version of RESP; retry with that one';
 
 interface Stored {
@@ -32,7 +38,7 @@ const STORED = fields.structure<Stored>({
 export class RequestRecord {
   readonly #key: Buffer;
   readonly #checksum: Buffer;
-  readonly #skipsEmpty: boolean;
+  readonly #mode: Buffer;
   readonly #protocol: RespProtocol;
   #replies: Uint8Array[] = [];
   #hasRun = false;
@@ -40,7 +46,7 @@ export class RequestRecord {
   constructor([, key, checksum, mode]: Command, protocol: RespProtocol) {
     this.#key = key as Buffer;
     this.#checksum = checksum as Buffer;
-    this.#skipsEmpty = mode?.length !== 0;
+    this.#mode = mode as Buffer;
     this.#protocol = protocol;
   }
 
@@ -77,12 +83,13 @@ export class RequestRecord {
   /** Throws TooMuch if the replies are larger than a value may be. */
   save(store: Store): void {
     const replies = this.#replies;
-    if (this.#skipsEmpty && isNothing(encoded(replies[0] as Uint8Array))) return;
+    if (this.#mode.equals(MODES.unlessEmpty) && isNothing(encoded(replies[0] as Uint8Array))) return;
     const value = fields.encode(STORED, { checksum: this.#checksum, protocol: this.#protocol, replies });
     if (value.length > store.valueBytesMax)
       throw new TooMuch(
         `NOID kvd: the reply of a request with an id can have at most ${store.valueBytesMax} bytes; nothing was done; ask for less, or send the command without REQUEST`,
       );
-    store.write.set(this.#key, value, { deadline: store.livesFromMs() + KEPT_MS });
+    const keptMs = this.#mode.equals(MODES.step) ? STEP_KEPT_MS : REQUEST_KEPT_MS;
+    store.write.set(this.#key, value, { deadline: store.livesFromMs() + keptMs });
   }
 }

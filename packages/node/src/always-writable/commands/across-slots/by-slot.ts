@@ -6,6 +6,7 @@ import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
 import type { Keyspace } from '@kvd/replication';
 import { slotIn } from '../../../cluster/databases/database-layout.ts';
 import { type Call, derivedCall, type DatabaseServices } from '../../../database/database.ts';
+import { callOfStep } from '../../../database/request-ids.ts';
 import { SMALL_REQUEST_BYTES } from '../../../resources/memory-account.ts';
 import type { GatheredValues } from './gathered-values.ts';
 import { type Round, writeJointly } from './joint-write.ts';
@@ -13,6 +14,8 @@ import { type Settled, scatter } from './scatter.ts';
 
 /** A group with more keys runs as several commands, one after the other. */
 export const GROUP_KEYS_MAX = 1000;
+/** With a request id, a group with more bytes does so too. The bound is the same on all nodes, as all attempts must agree. */
+const NAMED_GROUP_BYTES_MAX = 32 * 2 ** 20;
 /** A command with more keys starts in a turn of its own. */
 const KEYS_PER_TURN = 16;
 /** What a key weighs beside its bytes. It bounds the keys in flight, whose groups would time out behind each other. */
@@ -35,9 +38,12 @@ export interface BySlot {
 export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, result, gathered }: BySlot): void {
   const { args, services } = call;
   const keyAt = (position: number): Buffer => args[1 + position * width] as Buffer;
+  const isHeavy = isNamedAndHeavy(call);
   const runFrom = (group: readonly number[], from: number, hadEffect: boolean, settled: Settled<boolean>): void => {
     if (group.length === 1 && runKey !== undefined) return runKey(group[0] as number, settled);
     const positions = group.slice(from, from + GROUP_KEYS_MAX);
+    if (isHeavy)
+      positions.length = countThatFits(positions.map((at) => args.slice(at * width + 1, (at + 1) * width + 1)));
     const own = [args[0] as Buffer];
     for (const at of positions) for (let i = 1; i <= width; i++) own.push(args[at * width + i] as Buffer);
     const reply = (value: RespValue): void => {
@@ -46,7 +52,8 @@ export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, 
       if (failed !== undefined || from + positions.length === group.length) settled(hasEffect, failed);
       else runFrom(group, from + positions.length, hasEffect, settled);
     };
-    const start = (): void => runGroup(derivedCall(call, { args: own, reply }), positions.map(keyAt));
+    const step = isHeavy || count > GROUP_KEYS_MAX ? callOfStep(call, `from ${from}`) : call;
+    const start = (): void => runGroup(derivedCall(step, { args: own, reply }), positions.map(keyAt));
     if (positions.length > KEYS_PER_TURN) services.scheduler.later(start);
     else start();
   };
@@ -89,8 +96,20 @@ export function replaceBySlot(
   else writeJointly(call, write);
 }
 
-function isOneGroup({ args, services }: Call, width: number): boolean {
-  if (args.length - 1 > width * GROUP_KEYS_MAX) return false;
+function isNamedAndHeavy({ request, args }: Call): boolean {
+  return request !== undefined && bytesIn(args) > NAMED_GROUP_BYTES_MAX;
+}
+
+/** Returns how many of the first entries fit into one command with a request id. It is at least one. */
+function countThatFits(entries: readonly (readonly Buffer[])[]): number {
+  let bytes = 0;
+  const over = entries.findIndex((entry) => (bytes += bytesIn(entry)) > NAMED_GROUP_BYTES_MAX);
+  return over < 0 ? entries.length : Math.max(1, over);
+}
+
+function isOneGroup(call: Call, width: number): boolean {
+  const { args, services } = call;
+  if (args.length - 1 > width * GROUP_KEYS_MAX || isNamedAndHeavy(call)) return false;
   const [slot, keyspace] = [slotIn(services, args[1] as Buffer), services.keyspaceOf(args[1])];
   for (let i = 1 + width; i < args.length; i += width)
     if (slotIn(services, args[i] as Buffer) !== slot || services.keyspaceOf(args[i]) !== keyspace) return false;

@@ -64,7 +64,7 @@ export function execAcrossSlots(
       const request = {
         commands: part.map(({ args }) => args),
         keys: part.flatMap(({ keys }) => keys),
-        isReadOnly: part.every(({ spec }) => isReadOnly(spec)),
+        isReadOnly: call.request === undefined && part.every(({ spec }) => isReadOnly(spec)),
       };
       runInRound(derivedCall(own, { reply: failed }), round, request, (all) => answer((at) => all?.[at] as RespValue));
     });

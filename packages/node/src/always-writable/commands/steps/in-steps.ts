@@ -21,6 +21,8 @@ export interface StepwiseCall {
   readonly services: { readonly scheduler: Scheduler };
   readonly args: readonly Buffer[];
   readonly protocol: RespProtocol;
+  /** Set if the command has a request id. All its attempts must then take the same steps. */
+  readonly request?: object | undefined;
   readonly reply: (value: RespValue) => void;
 }
 
@@ -34,8 +36,9 @@ export function needsSteps(args: readonly Buffer[], { from, width }: Steps, byte
 }
 
 /** The position behind the last argument of the step that begins at `at`. */
-function endOfStep({ args, services }: StepwiseCall, at: number, width: number): number {
-  const last = Math.min(at + services.scheduler.stepSize(ARGUMENTS_AT_ONCE), args.length);
+function endOfStep({ args, services, request }: StepwiseCall, at: number, width: number): number {
+  const most = request === undefined ? services.scheduler.stepSize(ARGUMENTS_AT_ONCE) : ARGUMENTS_AT_ONCE;
+  const last = Math.min(at + most, args.length);
   let end = at;
   for (let bytes = 0; end < last && bytes < STEP_BYTES; end += width) bytes += bytesIn(args.slice(end, end + width));
   return end;

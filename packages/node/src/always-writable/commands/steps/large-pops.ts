@@ -8,7 +8,7 @@
 import { Buffer } from 'node:buffer';
 import { type Pop, REPLY_BYTES_MAX } from '@kvd/redis';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { errorIn, isOverLimit } from '../../../resources/error-reply.ts';
+import { errorIn, isTooLarge } from '../../../resources/error-reply.ts';
 import type { RunStep, StepwiseCall } from './in-steps.ts';
 
 /** SPOP looks up this many members one by one, without a walk over the whole set. */
@@ -36,7 +36,7 @@ export function popInSteps(
   const next = (most: number): void => {
     const count = Math.min(most, wanted - popped);
     run([...command, Buffer.from(String(count))], (result) => {
-      if (isOverLimit(result) && count > 1) return next(Math.ceil(count / 2));
+      if (isTooLarge(result) && count > 1) return next(Math.ceil(count / 2));
       const error = errorIn(result);
       if (error?.parts.code === 'UNCERTAIN' && popped > 0) return reply(error.after(`${popped} were removed`));
       const step = error === undefined ? parseStep(bytesOfReply(result), namesKey) : undefined;

@@ -30,6 +30,7 @@ import { MARK_BYTES } from '../../replica/store/list-positions.ts';
 import { checked, storedElements } from '../../replica/store/restored-values.ts';
 import { NAME_TOO_LONG } from '../../replica/transactions/transaction-limits.ts';
 import { runThere } from '../at-coordinator.ts';
+import type { Claim } from './named-steps.ts';
 import { withSteps } from './several-writes.ts';
 import { StagedRename } from './staged-rename.ts';
 import {
@@ -65,11 +66,13 @@ const PARTIAL = 'the key may hold only a part of the payload, so send RESTORE ag
 export function withLargeRestores(usual: Handler): Handler {
   return (call) => {
     const reply = (value: RespValue): void =>
-      isOverLimit(value) && !isOldPayload(call.args[3] as Buffer)
-        ? withKeyPinned(call, call.args[1] as Buffer, (pinned) => inSlices(pinned, restoreInSteps(pinned)))
-        : call.reply(value);
+      isOverLimit(value) && !isOldPayload(call.args[3] as Buffer) ? restoreLarge(call) : call.reply(value);
     usual(derivedCall(call, { reply }));
   };
+}
+
+export function restoreLarge(call: Call, claim: Claim = (commit) => commit()): void {
+  withKeyPinned(call, call.args[1] as Buffer, (pinned) => inSlices(pinned, restoreInSteps(pinned, claim)));
 }
 
 function inSlices(call: Call, work: Iterator<undefined>): void {
@@ -82,7 +85,7 @@ function inSlices(call: Call, work: Iterator<undefined>): void {
 }
 
 /** Yields after each element that it has checked. Throws Refused. */
-function* restoreInSteps(call: Call): Generator<undefined> {
+function* restoreInSteps(call: Call, claim: Claim): Generator<undefined> {
   const { services, args } = call;
   const [, key, ttl, payload] = args as Arguments;
   const { maxValueBytes } = services.config;
@@ -97,12 +100,12 @@ function* restoreInSteps(call: Call): Generator<undefined> {
   const deadlineMs = restoreDeadline(ttl, options, services.livesFromMs());
   const target = { key, deadlineMs, replaces: options.replaces, consequence: PARTIAL };
   const inPlace = (): void => whileStored(call, [markerEntry(key)], (done) => build(call, value, target, done));
-  stage(call, value, target, inPlace);
+  stage(call, value, target, claim, inPlace);
 }
 
 /** Calls `onExpired` in place of a reply if the deadline has passed before the value is complete. */
-function stage(call: Call, value: RedisValue, { key, deadlineMs, replaces }: Target, onExpired: () => void): void {
-  const { services } = call;
+function stage(call: Call, value: RedisValue, final: Target, claim: Claim, onExpired: () => void): void {
+  const [{ services }, { key, deadlineMs, replaces }] = [call, final];
   const staged = stagedKeyOf(key, () => services.runtime.random.uint32());
   const cleanUp = withSteps(call, { outlivesClient: true });
   const discard = (error: RespValue): void => runOnKey(cleanUp, [Buffer.from('DEL'), staged], () => call.reply(error));
@@ -110,12 +113,14 @@ function stage(call: Call, value: RedisValue, { key, deadlineMs, replaces }: Tar
   const target = { key: staged, deadlineMs: services.nowMs() + STAGED_FOR_MS, replaces: false, consequence: UNCHANGED };
   const rename = replaces ? renameInSteps : createInSteps;
   const expiry = deadlineMs === undefined ? ['PERSIST', staged] : ['PEXPIREAT', staged, `${deadlineMs}`];
+  const commit = (): void => {
+    if (services.nowMs() >= (deadlineMs ?? Infinity)) onExpired();
+    else rename(derivedCall(call, { reply: renamed }), new StagedRename({ staged, target: key }));
+  };
   build(derivedCall(call, { reply: discard }), value, target, () =>
-    runOnKey(call, commandOf(expiry), (reply) => {
-      if (errorOf(reply) !== undefined) discard(reply);
-      else if (services.nowMs() >= (deadlineMs ?? Infinity)) onExpired();
-      else rename(derivedCall(call, { reply: renamed }), new StagedRename({ staged, target: key }));
-    }),
+    runOnKey(call, commandOf(expiry), (reply) =>
+      errorOf(reply) === undefined ? claim(commit, discard) : discard(reply),
+    ),
   );
 }
 

@@ -4,40 +4,48 @@
  */
 import { Buffer } from 'node:buffer';
 import { type RespValue, readTrimOptions, type Trim } from '@kvd/redis';
-import { type Call, type CommandSpec, derivedCall, type Handler } from '../../../database/database.ts';
+import { type CommandSpec, derivedCall, type Handler } from '../../../database/database.ts';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { errorIn, isOverLimit } from '../../../resources/error-reply.ts';
-import { runOneThere } from '../at-coordinator.ts';
-import { withSteps } from './several-writes.ts';
+import { stepwise } from '../at-coordinator.ts';
+import type { RunStep, StepwiseCall } from './in-steps.ts';
 
 const [XTRIM, ABOUT, ...STEP_LIMIT] = ['XTRIM', '~', 'LIMIT', '1000'].map((text) => Buffer.from(text));
 
+type ExactTrim = Trim & { readonly isAdd: boolean };
+
 /** The route of XADD and XTRIM. */
 export function trimmingInSteps(usual: Handler, { name }: CommandSpec): Handler {
-  const isAdd = name === 'xadd';
   return (call) => {
     const reply = (result: RespValue): void => {
-      const trim = isOverLimit(result) ? readTrimOptions(call.args, isAdd ? () => {} : undefined).trim : undefined;
-      if (trim === undefined || trim.isApproximate) call.reply(result);
-      else trimFirst(withSteps(call), trim, isAdd);
+      const trim = isOverLimit(result) ? exactTrimOf(name, call.args) : undefined;
+      if (trim === undefined) call.reply(result);
+      else stepwise(call, [call.args[1] as Buffer], trim, trimInSteps);
     };
     usual(derivedCall(call, { reply }));
   };
 }
 
-function trimFirst(call: Call, { at, thresholdAt, policy }: Trim, isAdd: boolean): void {
-  const { args } = call;
+/** The command must be valid. */
+export function exactTrimOf(name: string, args: readonly Buffer[]): ExactTrim | undefined {
+  const isAdd = name === 'xadd';
+  const trim = isAdd || name === 'xtrim' ? readTrimOptions(args, isAdd ? () => {} : undefined).trim : undefined;
+  return trim === undefined || trim.isApproximate ? undefined : { ...trim, isAdd };
+}
+
+export function trimInSteps({ args, reply }: StepwiseCall, trim: ExactTrim, run: RunStep): void {
+  const { at, thresholdAt, policy, isAdd } = trim;
   const step = [XTRIM, args[1], args[at], ABOUT, args[thresholdAt], ...STEP_LIMIT] as Buffer[];
   if (policy !== undefined) step.push(Buffer.from(policy));
   let removed = 0;
   const send = (command: readonly Buffer[]): void =>
-    runOneThere(call, { commands: [command], keys: [args[1] as Buffer], isReadOnly: false }, (result) => {
+    run(command, (result) => {
       const error = errorIn(result);
-      if (error !== undefined) return call.reply(removed === 0 ? result : error.after(`${removed} were removed`));
-      if (command === args && isAdd) return call.reply(result);
+      if (error !== undefined) return reply(removed === 0 ? result : error.after(`${removed} were removed`));
+      if (command === args && isAdd) return reply(result);
       const count = numberAt(bytesOfReply(result)).value;
       removed += count;
-      if (command === args) call.reply(removed);
+      if (command === args) reply(removed);
       else send(count === 0 ? args : step);
     });
   send(step);
