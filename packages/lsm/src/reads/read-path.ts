@@ -55,6 +55,7 @@ export interface ReadPathDependencies {
   readonly seeks: SeekBudget;
 }
 
+const [OFFSETS_MAX, OFFSET_KEY_BYTES_MAX] = [4096, 128];
 const NEVER_WAITS: ReadObserver = { missed: () => true };
 
 export class ReadPath {
@@ -64,6 +65,8 @@ export class ReadPath {
   readonly #loader: PageLoader;
   readonly #seeks: SeekBudget;
   readonly #headBytes: number;
+  /** The positions of range ends in tables. Programs ask for the size of the same ranges again and again. */
+  readonly #offsets = new Map<string, number>();
   /** The last read's lookup, without its values. */
   #spare: Lookup | undefined;
   readonly resolve: Resolve;
@@ -169,11 +172,19 @@ export class ReadPath {
       const to =
         compareEnd(table.largest, lt) < 0
           ? table.sizeBytes + blobBytesOf([table])
-          : this.#tables.get(table).offsetOf(lt);
-      const from = compareToUserKey(table.smallest, gte) >= 0 ? 0 : this.#tables.get(table).offsetOf(gte);
+          : this.#offsetOf(table, lt);
+      const from = compareToUserKey(table.smallest, gte) >= 0 ? 0 : this.#offsetOf(table, gte);
       bytes += Math.max(0, to - from);
     }
     return bytes;
+  }
+
+  #offsetOf(table: TableMeta, userKey: Buffer): number {
+    if (this.#offsets.size >= OFFSETS_MAX) this.#offsets.clear();
+    const name = `${table.number} ${userKey.toString('latin1')}`;
+    const offset = this.#offsets.get(name) ?? this.#tables.get(table).offsetOf(userKey);
+    if (userKey.length <= OFFSET_KEY_BYTES_MAX) this.#offsets.set(name, offset);
+    return offset;
   }
 
   /** All entries and range deletes of the view, the hidden ones too. */
