@@ -13,6 +13,8 @@ export interface Limits {
   readonly diskPercent: number | undefined;
   /** Undefined means no limit on latency. */
   readonly p99Ms: number | undefined;
+  /** The traffic for which nodes were last added, if the cluster has been above `loadPercent` ever since. */
+  readonly grownAtRequestsPerSecond?: number | undefined;
 }
 
 export interface Advice {
@@ -28,6 +30,11 @@ export const DEFAULT_LIMITS = { loadPercent: 60, diskPercent: 70 } as const;
  * again.
  */
 const CALM_SHARE = 0.8;
+/**
+ * New nodes may add little capacity, because requests then share fewer messages. So the same traffic is no reason to add
+ * nodes twice. It must have risen by this factor, or use this share of the capacity.
+ */
+const GROWS_AGAIN = { traffic: 1.1, used: 0.95 } as const;
 
 interface Demand {
   /** How many nodes it takes, as a fraction. */
@@ -60,11 +67,15 @@ export function advise(loads: readonly MemberLoad[], limits: Limits): Advice {
   return { action: 'none', nodes: 0, reasons };
 }
 
-function demandOfRequests(loads: readonly MemberLoad[], { loadPercent, cpuPercent }: Limits): Demand {
+function demandOfRequests(loads: readonly MemberLoad[], limits: Limits): Demand {
+  const { loadPercent, cpuPercent, grownAtRequestsPerSecond = 0 } = limits;
   if (cpuPercent === undefined) {
-    const { used } = capacityOf(loads);
+    const { used, requestsPerSecond } = capacityOf(loads);
     const reason = `the cluster uses ${percent(used)} of its capacity; the limit is ${loadPercent} %`;
     const nodes = (loads.length * used * 100) / loadPercent;
+    const isSameTraffic = requestsPerSecond < GROWS_AGAIN.traffic * grownAtRequestsPerSecond;
+    if (nodes > loads.length && isSameTraffic && used < GROWS_AGAIN.used)
+      return { nodes: loads.length, reason: `${reason}, but nodes were already added for this traffic` };
     // The estimate is rough, so only the first new node is added for a fraction of one.
     return { nodes: nodes > loads.length + 1 ? Math.floor(nodes) : nodes, reason };
   }

@@ -14,6 +14,7 @@ import { listenForStop } from '../kvd/stop-signals.ts';
 import type { AutoscaleSettings } from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { type Advice, advise, type Limits, memberToLeave } from './advice.ts';
+import { capacityOf } from './capacity.ts';
 import { type MemberLoad, measureLoad, REAL_RUNTIME, type ScalingRuntime } from './load.ts';
 import { CommandProvisioner, LocalNodes, numberOf, type Provisioner } from './provisioners.ts';
 
@@ -71,6 +72,9 @@ export class Autoscaler {
   #changedMs = Number.NEGATIVE_INFINITY;
   /** True if the autoscaler may have staged a change without starting it, in this run or in one that was killed. */
   #mayHaveStaged = true;
+  /** The cluster when nodes were last started. It is forgotten once the load is within its limit. */
+  #grown: Readonly<Record<'fromNodes' | 'requestsPerSecond', number>> | undefined;
+  #lastAction: Advice['action'] = 'none';
   #told = '';
   #moving = { shards: 0, sinceMs: 0 };
 
@@ -238,7 +242,14 @@ export class Autoscaler {
 
   async #follow(connection: Connection, state: ClusterState, loads: readonly MemberLoad[]): Promise<void> {
     const limits = { ...this.#limits, nodesMin: Math.max(this.#limits.nodesMin, state.replicas) };
-    const advice = advise(loads, limits);
+    const { used, requestsPerSecond } = capacityOf(loads);
+    if (100 * used <= limits.loadPercent) this.#grown = undefined;
+    const grown = this.#grown !== undefined && loads.length > this.#grown.fromNodes ? this.#grown : undefined;
+    const advice = advise(loads, { ...limits, grownAtRequestsPerSecond: grown?.requestsPerSecond });
+    // The first period above the limit may hold only the start of a rise, so the second one decides.
+    const isFirstToJoin = advice.action === 'join' && this.#lastAction !== 'join';
+    this.#lastAction = advice.action;
+    if (isFirstToJoin) return;
     const leaver = memberToLeave(loads, (id) => this.#isOurs(id));
     const why = advice.reasons.join('; ');
     if (advice.action === 'none' || (advice.action === 'leave' && leaver === undefined)) {
@@ -253,7 +264,10 @@ export class Autoscaler {
       return;
     }
     this.#report(`${what}: ${why}`);
-    if (advice.action === 'join') return this.#start(state, advice.nodes);
+    if (advice.action === 'join') {
+      this.#grown = { fromNodes: loads.length, requestsPerSecond };
+      return this.#start(state, advice.nodes);
+    }
     // An operator may have staged a change while the load was measured: it is not committed with this one.
     const { change, movingShards } = await clusterStateOf(connection);
     if (change !== undefined || movingShards !== undefined) return;

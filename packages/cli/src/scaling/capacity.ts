@@ -20,6 +20,7 @@ const USED_TO_TELL = 0.05;
 export interface Capacity {
   /** 1 at the peak rate. */
   readonly used: number;
+  readonly requestsPerSecond: number;
   /** How many more requests a second the cluster could serve, of the same mix. Undefined if it is too idle to tell. */
   readonly spareRequestsPerSecond: number | undefined;
 }
@@ -41,5 +42,6 @@ export function capacityOf(loads: readonly MemberLoad[]): Capacity {
         );
   const used = (sum(cpuLoad) / loads.length) * (1 - fixedShare);
   const spare = Math.max(0, requests / used - requests);
-  return { used, spareRequestsPerSecond: used < USED_TO_TELL ? undefined : Number(spare.toPrecision(2)) };
+  const spareRequestsPerSecond = used < USED_TO_TELL ? undefined : Number(spare.toPrecision(2));
+  return { used, requestsPerSecond: requests, spareRequestsPerSecond };
 }

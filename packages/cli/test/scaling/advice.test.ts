@@ -33,6 +33,12 @@ test('an estimate of 4.7 nodes adds one to three', () => {
   expect(advice).toMatchObject({ action: 'join', nodes: 1 });
 });
 
+test('the same traffic adds no nodes twice, unless the cluster is saturated', () => {
+  const grown = { ...limits, cpuPercent: undefined, grownAtRequestsPerSecond: 1200 };
+  const actionAt = (requestsPerSecond, cores) => advise(members(4, { cores, requestsPerSecond }), grown).action;
+  expect([actionAt(300, 0.88), actionAt(340, 0.88), actionAt(300, 0.97)]).toEqual(['none', 'join', 'join']);
+});
+
 test('a node with half a core is measured against half a core', () => {
   expect(advise(members(3, { cores: 0.35, cpuLimitCores: 0.5 }), limits)).toEqual({
     action: 'join',
@@ -76,6 +82,7 @@ test('few large requests use the capacity too, and so does the CPU of a member t
   expect(capacityOf(members(3, { cores: 0.9 })).used).toBeCloseTo(0.9);
   expect(capacityOf(members(3, { cores: 0, turnsPerSecond: 20 }))).toEqual({
     used: 0,
+    requestsPerSecond: 0,
     spareRequestsPerSecond: undefined,
   });
 });
