@@ -141,6 +141,17 @@ describe.each(Object.entries(KINDS))('%s', (_, settings) => {
     expect(await say(1, 'DBSIZE')).toBe('1');
   });
 
+  test('once a blocked pop has timed out, no other attempt takes an element', async () => {
+    const { say } = await start(settings);
+    for (const [id, keys] of ['u{q}a u{q}b', 'uhigh ulow'].entries()) {
+      const [pop, last] = [`KVD.WITH REQUEST ${id} BLPOP ${keys} 0.2`, keys.split(' ')[1]];
+      const timedOut = await say(0, `BLPOP ${keys} 0.2`);
+      expect(await say(0, pop)).toBe(timedOut);
+      await say(1, `RPUSH ${last} job`);
+      expect([await say(2, pop), await say(2, `LLEN ${last}`)]).toEqual([timedOut, '1']);
+    }
+  });
+
   test('concurrent attempts of a blocked pop on several slots take one element', async () => {
     const { scenario, open, say } = await start(settings);
     const pop = 'KVD.WITH REQUEST pop BLPOP uhigh ulow 0';

@@ -14,7 +14,7 @@ import { errorOf, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import type { Attempt, Wait } from '../../database/command-traits.ts';
 import { type Call, derivedCall } from '../../database/database.ts';
 import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
-import { attemptOf } from '../../database/executor/internal-commands.ts';
+import { attemptOf, END_WAIT, WAIT_ENDED } from '../../database/executor/internal-commands.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import type { Waiter } from '../../messaging/waiting-clients.ts';
 import { TIMER_MS_MAX } from '../../runtime/next-step.ts';
@@ -28,6 +28,8 @@ import type { AttemptLog } from './steps/named-steps.ts';
 
 /** The delay after an attempt that certainly did nothing because nodes are unreachable or busy. */
 const RETRY_MS = 100;
+/** An attempt is named by a number: the index of the key that has woken the client, or one of these. */
+const CHOICE = { endWait: -1, first: (index: number): number => -2 - index } as const;
 
 export class BlockedCommand implements Waiter, Blocked {
   readonly database: number;
@@ -95,7 +97,9 @@ export class BlockedCommand implements Waiter, Blocked {
 
   #goOn(): void {
     if (this.#isRunning) return;
-    if (this.#firstAttemptsMade < this.#wait.first.length) return this.#run(~this.#firstAttemptsMade++);
+    if (this.#firstAttemptsMade < this.#wait.first.length) return this.#run(CHOICE.first(this.#firstAttemptsMade++));
+    const { request, session } = this.#call;
+    if (this.#ending === NO_ARRAY && request !== undefined && !session.isClientGone) return this.#run(CHOICE.endWait);
     if (this.#ending !== undefined) return this.#end(this.#ending);
     if (!this.#isWaiting) return this.#beginWaiting();
     const index = [...this.#woken].reduce((least, each) => Math.min(least, each), Infinity);
@@ -114,13 +118,13 @@ export class BlockedCommand implements Waiter, Blocked {
   }
 
   #attemptOf(choice: number): Attempt {
-    return choice < 0 ? (this.#wait.first[~choice] as Attempt) : this.#wait.again(this.keys[choice] as Buffer);
+    if (choice === CHOICE.endWait) return { args: [END_WAIT, this.keys[0] as Buffer], keys: this.keys.slice(0, 1) };
+    return choice < 0
+      ? (this.#wait.first[CHOICE.first(0) - choice] as Attempt)
+      : this.#wait.again(this.keys[choice] as Buffer);
   }
 
-  /**
-   * Makes one attempt to run the command. `choice` is the index of the key that has woken the client, or the bitwise
-   * complement of the index of a first attempt.
-   */
+  /** Makes one attempt to run the command. */
   #run(choice: number): void {
     const [own, index] = [this.#attemptOf(choice), choice < 0 ? undefined : choice];
     const { services, session } = this.#call;
@@ -146,7 +150,8 @@ export class BlockedCommand implements Waiter, Blocked {
     };
     const requestOf = (chosen: number): CommandsThere => {
       const { args, keys, beside } = chosen === choice ? own : this.#attemptOf(chosen);
-      const commands = [attemptOf(args, { isFirst: chosen < 0, reportTo: early?.name })];
+      const options = { isFirst: chosen < 0, reportTo: early?.name };
+      const commands = [chosen === CHOICE.endWait ? args : attemptOf(args, options)];
       if (beside !== undefined) commands.push(beside.args);
       return { commands, keys, isReadOnly, recover };
     };
@@ -190,6 +195,7 @@ export class BlockedCommand implements Waiter, Blocked {
   }
 
   #found(reply: RespValue): void {
+    if (errorOf(reply) === WAIT_ENDED) return this.#end(NO_ARRAY);
     // The element of a request with an id is not put back, because the client's retry gets it.
     const isLost = this.#call.session.isClientGone && this.#call.request === undefined;
     const undo = isLost && errorOf(reply) === undefined && this.#wait.undo;

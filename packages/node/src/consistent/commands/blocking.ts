@@ -11,7 +11,7 @@ import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts
 import type { Attempt, Wait } from '../../database/command-traits.ts';
 import { type Call, derivedCall } from '../../database/database.ts';
 import { bytesOfReply, encoded, isNothing } from '../../database/encoded-replies.ts';
-import { attemptOf } from '../../database/executor/internal-commands.ts';
+import { attemptOf, END_WAIT, WAIT_ENDED } from '../../database/executor/internal-commands.ts';
 import { onceCommand } from '../../database/request-ids.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { NextStep, TIMER_MS_MAX } from '../../runtime/next-step.ts';
@@ -66,8 +66,11 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   const end = (reply: RespValue | undefined): void => {
     timer.stop();
     session.blocked = undefined;
-    if (reply === undefined) call.reply(ending ?? NO_ARRAY);
-    else deliver(call, wait, reply);
+    if (reply !== undefined) return deliver(call, wait, reply);
+    if (ending !== NO_ARRAY || call.request === undefined || session.isClientGone)
+      return call.reply(ending ?? NO_ARRAY);
+    const own = derivedCall(call, { reply: (stored) => deliver(call, wait, stored) });
+    runAtLeader({ commands: [[END_WAIT, wait.keys[0] as Buffer]], watched: NOT_WATCHED, isReadOnly: false, call: own });
   };
   const onAll = nextAttempt(wait.againOnAll());
   const tried = (reply: RespValue): void => {
@@ -121,6 +124,7 @@ function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attemp
  * the popped element back where possible. A client that has given a request id gets the element with its retry.
  */
 function deliver(call: Call, { undo }: Wait, reply: RespValue): void {
+  if (errorOf(reply) === WAIT_ENDED) return call.reply(NO_ARRAY);
   const { services, session } = call;
   const denial = whyNotPermitted(services, session, call.args);
   const isUnwanted =

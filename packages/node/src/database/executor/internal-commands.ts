@@ -71,6 +71,10 @@ export const KEY_CHECKSUM: Buffer = Buffer.from('key-checksum');
 export const WATCH_AFTER = 'watch-after';
 export const REPLY_WITH: Buffer = Buffer.from('reply-with');
 
+/** Its error is stored as the reply of a blocking command whose time is over, so that no other attempt takes an element. */
+export const END_WAIT: Buffer = Buffer.from('end-wait');
+export const WAIT_ENDED = 'ERR kvd: the wait of this request has ended';
+
 export const MOVE_FROM = 'move-from';
 export const EVICT = 'evict';
 export const REMOVAL_STEP = 'removal-step';
@@ -140,6 +144,7 @@ addInternalCommands([
   { ...WHOLE_KEY, name: MOVE_FROM, arity: 3, run: deleteMoved },
   { ...WHOLE_KEY, name: MOVE_UNDO, arity: 3, run: deleteMoved },
   internal(WATCH_AFTER, () => null),
+  internal(END_WAIT, () => failure(WAIT_ENDED)),
   internal(REPLY_WITH, (_, args) => (args.length > 2 ? args.slice(2) : null), { lastKey: 1 }),
   { ...ONE_KEY, name: String(COPY_TO), arity: -5, flags: ['write', 'denyoom'], group: 'generic', run: copyTo },
   internal<Store>(LAST_IDS, (store, [, ...keys]) =>
