@@ -21,7 +21,7 @@ export function voteFor(
   if ((!deps.waitingMerges.isIdle && deps.waitingMerges.holds(slot)) || deps.replica.longWrites.holds(slot))
     return undefined;
   const { reads, writes } = deps.routes.of(slot, consistency.n);
-  return reads.isOwner && writes.freshness === 'possibly-stale' ? contextOf(deps, address)?.encode() : undefined;
+  return reads.sloppy.isOwner && writes.freshness === 'possibly-stale' ? contextOf(deps, address)?.encode() : undefined;
 }
 
 /** Whether the vote of the entry node and the local copy together meet R. */

@@ -42,7 +42,7 @@ export class ReadRouter {
   read(read: Read): void {
     const deps = this.#deps;
     const { address } = read;
-    const replicas = deps.routes.of(read.slot, read.consistency.n).reads;
+    const replicas = deps.routes.of(read.slot, read.consistency.n).reads[read.consistency.mode];
     const consistency = fitted(read.consistency, replicas.row.length);
     // This node would answer from its own copy alone, and that may be empty only because it is new.
     const isUnsure = consistency.r <= 1 && deps.spread.mayHaveMissedFlush();
@@ -72,7 +72,7 @@ export class ReadRouter {
         const here = new Read(address, quorum, done);
         here.rule = rule;
         here.traceId = read.traceId;
-        this.#add(here, routes.of(read.slot, read.consistency.n).reads);
+        this.#add(here, routes.of(read.slot, read.consistency.n).reads[quorum.mode]);
       },
     );
   }
@@ -102,7 +102,7 @@ export class ReadRouter {
       header: deps.ids.headerOf(first, Math.max(0, Math.ceil(deadline - now))),
       consistency,
       row,
-      rows: consistency.mode === 'strict' ? replicas.rows : undefined,
+      rows: replicas.rows,
       fallbacks,
       isOwner,
       repair: first.traceId === 0 && deps.runtime.random.uint32() % REPAIR_ONE_IN === 0,

@@ -48,7 +48,7 @@ export interface WriteReplicas {
 export interface ReadReplicas {
   /** In the order in which they are asked. */
   readonly row: readonly string[];
-  /** See Holders. Only strict reads need it. */
+  /** See Holders. Undefined for sloppy reads, so that those of moving and other slots share a batch. */
   readonly rows: Holders['rows'];
   readonly fallbacks: readonly string[];
   readonly isOwner: boolean;
@@ -60,14 +60,16 @@ export interface Route {
   readonly ownersOrFallbacks: Coordinators;
   readonly deciders: Coordinators;
   readonly writes: WriteReplicas;
-  readonly reads: ReadReplicas;
+  readonly reads: Readonly<Record<Consistency['mode'], ReadReplicas>>;
 }
 
 export function planRoute(facts: SlotFacts): Route {
   const { self, ring, slot, n, freshness, suspects, reachable, isRebuilding, isSlow } = facts;
   const list = preferenceList(ring, slot, n);
   const { owners } = list;
-  const { row, rows } = writeHolders(ring, slot, n);
+  const { row, rows: sets } = writeHolders(ring, slot, n);
+  // The order within a replica set means nothing, so slots that differ only in it share a batch.
+  const rows = sets?.map((set) => set.toSorted());
   const fallbacks = fallbacksOfWrites({ owners: row, fallbacks: list.fallbacks }, facts);
   // An owner that lacks data comes last, because it would have to ask the others for each write.
   const rank = (node: string): number => (isRebuilding(node) ? 2 : Number(isSlow(node)));
@@ -77,6 +79,11 @@ export function planRoute(facts: SlotFacts): Route {
     coordinator: candidates.find(reachable),
   });
   const isOwner = owners.includes(self);
+  const asked = {
+    row: isOwner ? [self, ...able.filter((node) => node !== self)] : able,
+    fallbacks: fallbacksOf(list, facts),
+    isOwner,
+  };
   return {
     owners: among(able),
     deciders: among(facts.deciders.slice(0, n).toSorted((a, b) => rank(a) - rank(b))),
@@ -90,12 +97,7 @@ export function planRoute(facts: SlotFacts): Route {
       readableOwners: row.filter((node) => reachable(node) && !isRebuilding(node)).length,
       reachableFallbacks: fallbacks.filter(reachable).length,
     },
-    reads: {
-      row: isOwner ? [self, ...able.filter((node) => node !== self)] : able,
-      rows,
-      fallbacks: fallbacksOf(list, facts),
-      isOwner,
-    },
+    reads: { sloppy: { ...asked, rows: undefined }, strict: { ...asked, rows } },
   };
 }
 

@@ -82,7 +82,8 @@ export class Routes {
     const isSlow = (node: string): boolean => this.#status.isPassedOver(node, slot);
     const deciders = decidersOf(placement.ring, slot);
     const planned = planRoute({ self, ring, slot, n, deciders, freshness, suspects, reachable, isRebuilding, isSlow });
-    const route = { ...planned, writes: this.#share(planned.writes), reads: this.#share(planned.reads) };
+    const reads = { sloppy: this.#share(planned.reads.sloppy), strict: this.#share(planned.reads.strict) };
+    const route = { ...planned, writes: this.#share(planned.writes), reads };
     this.#planned.set(name, route);
     return route;
   }
