@@ -10,7 +10,7 @@
  */
 import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
-import { clearSlot } from '../../replica/records/slot-recount.ts';
+import { clearSlots } from '../../replica/records/slot-recount.ts';
 import { BackgroundJob } from '../../../resources/background.ts';
 import type { JobDependencies } from '../../replica/dependencies.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -85,8 +85,13 @@ export class FormerSlots {
     try {
       using cursor = engine.cursor({ lt: slotPrefix(LOCAL_SLOT) });
       this.#deleteAllButHints(slots, batch, cursor);
-      for (const slot of slots) {
-        clearSlot(keeper, batch, slot);
+      let from: number | undefined;
+      for (const [i, slot] of slots.entries()) {
+        from ??= slot;
+        if (slots[i + 1] !== slot + 1) {
+          clearSlots(keeper, batch, from, slot);
+          from = undefined;
+        }
         hints.dropReferences(slot, batch);
         dots.forget(slot, batch);
       }
@@ -114,8 +119,10 @@ export class FormerSlots {
     this.#hasUnflushedDrops = false;
   }
 
-  /** The ranges of neighbouring slots leave no gap, so the engine removes their tables without rewriting them. */
-  /** Neighbouring slots share a range delete, because every read has to look through those in the memtable. */
+  /**
+   * Neighbouring slots share a range delete, because every read has to look through those in the memtable. Without gaps,
+   * the engine also removes their tables instead of rewriting them.
+   */
   #deleteAllButHints(slots: readonly number[], batch: WriteBatch, cursor: Cursor): void {
     const { databases, generations, hints } = this.#deps;
     let from: Buffer | undefined;

@@ -14,7 +14,7 @@
 import { Buffer } from 'node:buffer';
 import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { FAMILY, LOCAL_SLOT, localKey, SLOT_MAX, slotPrefix } from '@kvd/replication';
-import { clearSlot, recountSlot } from '../../replica/records/slot-recount.ts';
+import { clearSlots, recountSlot } from '../../replica/records/slot-recount.ts';
 import { adoptLeaves, countRecords, nextSlotInUse } from '../old-formats/format-1-counts.ts';
 import { BackgroundJob } from '../../../resources/background.ts';
 import type { JobDependencies } from '../../replica/dependencies.ts';
@@ -167,7 +167,7 @@ export class Recount {
       for (const slot of due) {
         slots.push(slot);
         if (slot < from || slot >= next) [from, next] = [slot, firstSlotInUse(cursor, slot)];
-        if (slot < next) clearSlot(keeper, batch, slot);
+        if (slot < next) clearSlots(keeper, batch, slot);
         else {
           records += recountSlot(keeper, batch, { slot, recordsMax }, cursor);
           if (keeper.recounted.has(slot)) break;

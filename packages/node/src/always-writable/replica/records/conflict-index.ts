@@ -183,16 +183,16 @@ export class ConflictIndex {
     this.onChange();
   }
 
-  /** Deletes the entries of the slot, in the batch. Throws what the engine throws. */
-  clear(slot: number, batch: WriteBatch): void {
+  /** Deletes the entries of the slots, in the batch. Throws what the engine throws. */
+  clear({ from, to }: SlotsOfRun, batch: WriteBatch): void {
     for (const database of this.#deps.databases.list) {
       const { prefix } = this.#countsOf(database);
-      const [gte, lt] = [slotKey(prefix, slot), slotKey(prefix, slot + 1)];
+      const [gte, lt] = [slotKey(prefix, from), slotKey(prefix, to + 1)];
       // The engine rewrites each table that has a range delete, and most slots need none.
       using cursor = this.#deps.engine.cursor({ gte, lt });
       if (cursor.next()) batch.deleteRange(gte, lt);
     }
-    this.recount({ from: slot, to: slot });
+    this.recount({ from, to });
   }
 
   /** Called when the database has a new generation, whose entries have another prefix. */

@@ -18,14 +18,16 @@ import type { RecordKeeper } from './record-keeper.ts';
 import { shareOf, uncounted } from './record-share.ts';
 import { newSums } from './slot-sums.ts';
 
-/** Resets the bookkeeping to that of an empty slot. */
-export function clearSlot(keeper: RecordKeeper, batch: WriteBatch, slot: number): void {
+/** Resets the bookkeeping to that of empty slots, from `from` to `to`, inclusive. */
+export function clearSlots(keeper: RecordKeeper, batch: WriteBatch, from: number, to: number = from): void {
   const { databases, sums, summaries, conflicts } = keeper.stores;
-  summaries.forget(slot);
-  conflicts.clear(slot, batch);
-  keeper.forgetSizes(slot);
-  keeper.recounted.delete(slot);
-  for (const database of databases.list) sums.set(database, slot, newSums(), batch);
+  conflicts.clear({ from, to }, batch);
+  for (let slot = from; slot <= to; slot++) {
+    summaries.forget(slot);
+    keeper.forgetSizes(slot);
+    keeper.recounted.delete(slot);
+    for (const database of databases.list) sums.set(database, slot, newSums(), batch);
+  }
 }
 
 /**
@@ -41,7 +43,7 @@ export function recountSlot(
   const { databases, generations, seed, summaries } = keeper.stores;
   let last = keeper.recounted.get(slot);
   if (last === undefined) {
-    clearSlot(keeper, batch, slot);
+    clearSlots(keeper, batch, slot);
     deleteSummaries(keeper, batch, slot, cursor);
   }
   keeper.recounted.delete(slot);
