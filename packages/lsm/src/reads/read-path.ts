@@ -169,10 +169,7 @@ export class ReadPath {
     for (const table of this.#tree.versions.current.tables()) {
       const isBeyond = compareEnd(table.largest, gte) < 0 || compareToUserKey(table.smallest, lt) >= 0;
       if (isBeyond) continue;
-      const to =
-        compareEnd(table.largest, lt) < 0
-          ? table.sizeBytes + blobBytesOf([table])
-          : this.#offsetOf(table, lt);
+      const to = compareEnd(table.largest, lt) < 0 ? table.sizeBytes + blobBytesOf([table]) : this.#offsetOf(table, lt);
       const from = compareToUserKey(table.smallest, gte) >= 0 ? 0 : this.#offsetOf(table, gte);
       bytes += Math.max(0, to - from);
     }
