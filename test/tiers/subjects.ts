@@ -42,7 +42,7 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
 
   [/node\/src\/(commands|database)\/|redis\/src\//, /differential(-redis-8)?\.|newer-commands|applications\.test/],
   [/commands\/docs\./, /command-docs/],
-  [/always-writable\/commands\//, /large-collections|staged-renames|dump-restore|greedy-requests/],
+  [/always-writable\/commands\//, /large-collections|request-ids|staged-renames|dump-restore|greedy-requests/],
   [/commands\/access\/|database\/rights\//, /\/acl|password-change/],
   [/messaging\/|pubsub\/|messages\/|blocking\//, /messaging|notifications|tracking|subscribers|commands\/queues/],
   [/sentinel/, /sentinel/],

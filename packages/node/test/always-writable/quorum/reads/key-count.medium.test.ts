@@ -40,7 +40,7 @@ describe('the number of keys', () => {
     cluster.node('n2').run('key 7', { type: 'delete', supersedes: 'held' });
     cluster.settle();
     expect(count(cluster, 'n3')).toEqual({ status: 'ok', keys: KEYS.length - 1 });
-    cluster.node('n3').entry.flush([0], () => {});
+    cluster.node('n3').entry.flush({ databases: [0] }, () => {});
     cluster.settle();
     expect(count(cluster, 'n1')).toEqual({ status: 'ok', keys: 0 });
   });
