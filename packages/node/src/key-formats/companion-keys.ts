@@ -38,9 +38,9 @@ export class CompanionKeys {
     return name.toString('latin1', name.length - this.suffixBytes + this.#infix.length, name.length - ENDING_BYTES);
   }
 
-  /** Whether the name that ends at `end` is that of such a companion. */
-  matches(bytes: Uint8Array, end: number = bytes.length): boolean {
-    const [infix, at] = [this.#infix, end - this.suffixBytes];
+  /** Whether the name is that of such a companion. */
+  matches(bytes: Uint8Array): boolean {
+    const [infix, at] = [this.#infix, bytes.length - this.suffixBytes];
     for (let i = 0; i < infix.length; i++) if (bytes[at + i] !== infix[i]) return false;
     return true;
   }

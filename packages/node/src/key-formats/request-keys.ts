@@ -5,14 +5,18 @@
  *
  * It is a string with a deadline, so it is replicated, repaired, moved and removed like any other. But it is no user's
  * data: counts, scans, size limits, events, backups and change logs leave it out.
+ *
+ * A flush keeps it, so that a retry does not run again. In an always-writable database `d`, it is therefore stored in
+ * the internal database 16 + `d`, which stays in generation 0. For a consistent one, see consistent/pages/addresses.ts.
  */
 import { Buffer } from 'node:buffer';
-import { REQUEST_WINDOW_MS } from '@kvd/replication/internal';
+import { DATABASES, databaseOfAddress } from '@kvd/replication';
+import { addressOfKey, REQUEST_WINDOW_MS } from '@kvd/replication/internal';
 import { CompanionKeys } from './companion-keys.ts';
 
 const REQUESTS = new CompanionKeys(':kvd:request:', 32);
-/** The bytes that end the key in a record's address. */
-const TERMINATOR_BYTES = 2;
+/** The number of databases in the addresses of records: those of the users, and one for the request keys of each. */
+export const STORED_DATABASES: number = 2 * DATABASES;
 
 /** A request key outlives the window, because a late retry may wait in a queue, and clocks differ. */
 export const REQUEST_KEPT_MS: number = REQUEST_WINDOW_MS + 30_000;
@@ -33,7 +37,13 @@ export function isRequestKey(key: Uint8Array): boolean {
   return REQUESTS.matches(key);
 }
 
-/** Like `isRequestKey`, for the address of a key's own record in an always-writable database. */
+/** The address of a key of an always-writable database, which may be a request key. */
+export function addressOfAnyKey(slot: number, database: number, generation: number, key: Uint8Array): Buffer {
+  return key.length >= REQUEST_KEY_BYTES_MIN && isRequestKey(key)
+    ? addressOfKey(slot, DATABASES + database, 0, key)
+    : addressOfKey(slot, database, generation, key);
+}
+
 export function isRequestAddress(address: Uint8Array): boolean {
-  return REQUESTS.matches(address, address.length - TERMINATOR_BYTES);
+  return databaseOfAddress(address) >= DATABASES;
 }

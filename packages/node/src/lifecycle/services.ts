@@ -2,7 +2,7 @@
  * Builds the services through which commands access a running node: those of each database, and the administrative
  * interfaces that only some commands are granted.
  */
-import { type Consistency, type Keyspace, wallMsOf } from '@kvd/replication';
+import { type Consistency, DATABASES, type Keyspace, wallMsOf } from '@kvd/replication';
 import { AlwaysWritableDatabase } from '../always-writable/commands/always-writable-database.ts';
 import { Entry } from '../always-writable/driver/entry.ts';
 import { Evictor } from '../always-writable/eviction/evictor.ts';
@@ -39,7 +39,10 @@ export function buildServices(parts: NodeParts, machines: NodeMachines, stats: (
     livesFromMs: () => parts.clock.livesFromMs(),
     ring: () => placement.ring,
     versions: parts.versions,
-    databases: () => [...new Set([...parts.databases.list, ...parts.consistent.numbers])].sort((a, b) => a - b),
+    databases: () =>
+      [...new Set([...parts.databases.list, ...parts.consistent.numbers])]
+        .filter((database) => database < DATABASES)
+        .sort((a, b) => a - b),
   };
   const all: DatabaseServices[] = [];
   const inDatabase = (database: number): DatabaseServices => all[database] ?? build(database);

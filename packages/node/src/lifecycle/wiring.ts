@@ -179,11 +179,16 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     sweeper.wake(),
   );
   const probe = (name: string): void => runtime.probe?.(name);
+  const announceLongWork = (): void => {
+    noteLongWork(running);
+    running.transport?.announceLongWrite();
+  };
   const lateWrites: LateWrites = new LateWrites({
     ...{ ...known, timers, background: scheduler.catchUp, keyspaces, placement, dots, log: runtime.log },
     merges: () => replica.merges,
     old: () => stable.old,
     onReleased: () => sweeper.wake(),
+    onDelay: announceLongWork,
   });
   const needed = {
     oldestNeeded: (database?: number) => Math.min(flushes.oldestNeeded(database), lateWrites.oldestNeeded(database)),
@@ -262,6 +267,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     closers,
     caches,
     isUncounted,
+    awaitsLateWrites: (database, slot) => lateWrites.delays(database, slot),
     isRebuildingCounts: () => counting.isRebuilding,
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(host.servicesOf, openReads),
@@ -279,10 +285,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       if (!memory.affords(bytes, plan.assuredWrittenBytes)) throw tooManyBytes(plan.assuredWrittenBytes);
     },
     longWriteSizes: runtime.hasTinySteps ? TINY_LONG_WRITES : LONG_WRITE_SIZES,
-    announceLongWork: () => {
-      noteLongWork(running);
-      running.transport?.announceLongWrite();
-    },
+    announceLongWork,
     memory: new CoordinatorMemory({
       timers,
       runBytes: plan.coordinatedBytes,

@@ -107,6 +107,49 @@ it('two members that were put back to before a flush keep what they acknowledge 
   expect(Number(await send(c, 'TTL k-new'))).toBeGreaterThan(90_000);
 });
 
+it.each([3, 5])('of %i members, none misses a late write once the flush has arrived', async (nodes) => {
+  const [flusher, ...others] = await boot(nodes);
+  const numbers = Array.from({ length: 40 }, (_, i) => i);
+  scenario.call(flusher, ['FLUSHDB'], () => {});
+  await scenario.until(() => scenario.generationOnDisk(flusher.index, 0) > 0);
+  scenario.cut([flusher], others);
+  await scenario.wait(15_000);
+  expect(others.map(({ index }) => scenario.generationOnDisk(index, 0))).toEqual(others.map(() => 0));
+  const writes = numbers.flatMap((i) => [
+    `SET oa${i} 1`,
+    `SET ob${i} 1`,
+    `SET oc${i} 1`,
+    `RPUSH ua${i} x y`,
+    `RPUSH ub${i} x`,
+  ]);
+  // These members make the copy take long.
+  const members = Array.from({ length: 200 }, (_, i) => i).join(' ');
+  await run(others[0], [...writes, ...numbers.map((i) => `SADD uc${i} ${members}`)]);
+  scenario.network.mendAll();
+  const { machines } = scenario.cluster;
+  await scenario.until(() => machines.every(({ node }) => machines.every(({ id }) => node.services.reachable(id))));
+  await scenario.until(() => others.some(({ index }) => scenario.generationOnDisk(index, 0) > 0));
+  const expected = { 'GET oa#': '1', 'SETNX ob# 2': '0', 'DEL oc#': '1', 'LLEN ua#': '2', 'LPOP ub#': 'x' };
+  const wrong: string[] = [];
+  let open = 0;
+  for (const i of numbers) {
+    for (const [pattern, reply] of Object.entries(expected)) {
+      const command = pattern.replace('#', String(i));
+      open++;
+      scenario.call(machines[i % nodes], command.split(' '), (found) => {
+        if (textOf(found) !== reply) wrong.push(`${command}: ${textOf(found)}`);
+        open--;
+      });
+    }
+    await scenario.wait(i);
+  }
+  await scenario.until(() => open === 0);
+  expect(wrong).toEqual([]);
+  await scenario.wait(30_000);
+  await scenario.heal();
+  await expectEverywhere({ DBSIZE: String(4 * numbers.length) });
+});
+
 it('a crash right after they have learned of the flush loses nothing', async () => {
   const [a, b, c] = await boot();
   await run(a, BEFORE);

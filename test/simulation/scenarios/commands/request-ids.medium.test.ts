@@ -141,6 +141,31 @@ describe.each(Object.entries(KINDS))('%s', (_, settings) => {
     expect(await say(1, 'DBSIZE')).toBe('1');
   });
 
+  test('a flush keeps the ids of earlier writes and flushes until their window is over', async () => {
+    const { scenario, say } = await start(settings);
+    const large = 'x'.repeat(100_000);
+    const writes = [
+      ['KVD.WITH REQUEST flush FLUSHDB', 'OK'],
+      ['KVD.WITH REQUEST push RPUSH ujobs a b', '2'],
+      ['KVD.WITH REQUEST field HINCRBY uhash n 5', '5'],
+      [`KVD.WITH REQUEST set SET olarge ${large}`, 'OK'],
+      ['KVD.WITH REQUEST take GETDEL olarge', large],
+    ];
+    for (const [write, reply] of writes) expect(await say(0, write)).toBe(reply);
+    expect([await say(1, 'FLUSHDB'), await say(2, 'KVD.WITH REQUEST all FLUSHALL')]).toEqual(['OK', 'OK']);
+    await say(1, 'SET olarge new');
+    await scenario.wait(3000);
+    for (const node of [1, 2]) for (const [write, reply] of writes) expect(await say(node, write)).toBe(reply);
+    expect([await say(0, 'KEYS *'), await say(0, 'DBSIZE'), await say(0, 'GET olarge')]).toEqual([
+      'olarge',
+      '1',
+      'new',
+    ]);
+    expect((await say(0, 'INFO keyspace')).match(/db\d+:/g)).toHaveLength(1);
+    await scenario.wait(160_000);
+    expect(await say(1, 'KVD.WITH REQUEST field HINCRBY uhash n 6')).toBe('6');
+  });
+
   test('once a blocked pop has timed out, no other attempt takes an element', async () => {
     const { say } = await start(settings);
     for (const [id, keys] of ['u{q}a u{q}b', 'uhigh ulow'].entries()) {

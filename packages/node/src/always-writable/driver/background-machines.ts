@@ -50,11 +50,16 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
   };
   // A bypass concerns the bypassed primary alone. Other primaries would needlessly pre-read.
   const keepingForNodes = (to: string): string[] => {
+    // Late writes become hints for the other owners, so none of them may build on its own copy alone.
+    if (parts.lateWrites.pending > 0) return [to];
     const hinted = needs.store.hintTargets();
     return keeping().filter(
       (target) => datacenterOf(target) === undefined && (target === to || hinted.includes(target)),
     );
   };
+  parts.keyspaces.onChange(() => {
+    if (parts.lateWrites.pending > 0) for (const { id } of placement.near.members) membership.keepsFor(id);
+  });
   const memberChanged = ({ id, health }: MemberView, before: MemberView | undefined, now: number): void => {
     // While the member was being rebuilt, it refused anti-entropy.
     if (reportsRebuild(before?.health) && !reportsRebuild(health)) antiEntropy.memberReturned(id, now);

@@ -8,6 +8,7 @@ import type { FormerSlots } from '../maintenance/bootstrap/former-slots.ts';
 import type { BootstrapTables } from '../maintenance/bootstrap/table-transfer.ts';
 import type { TransferMeter } from '../maintenance/bootstrap/transfer-meter.ts';
 import type { LoadTables } from '../maintenance/bulk-load/load-tables.ts';
+import type { LateWrites } from '../maintenance/expiry/late-writes.ts';
 import type { Expiry } from '../maintenance/expiry/tombstones-and-expiry.ts';
 import type { Recount } from '../maintenance/scrub/recount.ts';
 import type { ReplicaParts } from '../replica/dependencies.ts';
@@ -31,6 +32,7 @@ export interface DriverParts extends ClusterParts, Pick<ReplicaParts, 'databases
   readonly loadTables: LoadTables;
   readonly counting: Recount;
   readonly expiry: Expiry;
+  readonly lateWrites: LateWrites;
   /** The deleted collections that still have elements. */
   readonly gone: ExpiryIndex;
   /** The cache state of each database, indexed by database. node-caches.ts keeps the entries up to date. */

@@ -23,7 +23,6 @@ import {
 import { SLOT_COUNT } from '@kvd/ring';
 import type { Sample } from '../../database/eviction/cache.ts';
 import { LapSample } from '../../database/eviction/lap-sample.ts';
-import { isRequestAddress } from '../../key-formats/request-keys.ts';
 import { textOf } from '../../messaging/broker.ts';
 import { type LocalDatabase, recordsIn } from './size-meter.ts';
 
@@ -136,7 +135,6 @@ export class KeyPool {
       cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
       return WALK.recordsPerSeek;
     }
-    if (isRequestAddress(address)) return 1;
     // A record that large is hardly ever a tombstone, so it need not be read.
     const record = cursor.isValueLoaded || this.options.needsDeadline ? cursor.valueView : undefined;
     const untilMs = record === undefined ? FOREVER_MS : shownUntilMs(decodeTrustedRecord(record));

@@ -4,7 +4,13 @@
  *   request ──┬─► reads/coordinated-reads.ts      commands that only read
  *             └─► writes/write-coordination.ts    writes, and strict reads, which replicate their result to W owners
  */
-import { type ForwardedWrite, type RequestHeader, slotOfAddress, VersionVector } from '@kvd/replication';
+import {
+  databaseOfAddress,
+  type ForwardedWrite,
+  type RequestHeader,
+  slotOfAddress,
+  VersionVector,
+} from '@kvd/replication';
 import { valueBytesOf } from '@kvd/replication/internal';
 import type { PermitAnswer } from '../replica/coordinator-memory.ts';
 import { isCurrent } from '../replica/records/known-address.ts';
@@ -104,11 +110,12 @@ export class Coordination {
     this.#deps.run(() => this.reads.finish(request, answer === 'stuck' ? NO_MEMORY : outcome));
   }
 
-  #refusalOf({ address, consistency, operation }: Received): Refusal | undefined {
-    const { keyspaces, across, failed, isOverloaded } = this.#deps;
+  #refusalOf({ slot, address, consistency, operation }: Received): Refusal | undefined {
+    const { keyspaces, replica, across, failed, isOverloaded } = this.#deps;
     if (failed()) return ENGINE_FAILED;
     if (isOverloaded()) return OVERLOADED;
-    if (!isCurrent(address, keyspaces)) return OTHER_GENERATION;
+    if (!isCurrent(address, keyspaces) || replica.awaitsLateWrites(databaseOfAddress(address), slot))
+      return OTHER_GENERATION;
     if (operation.type !== 'commands' || !across.crosses(operation.isReadOnly ? 'read' : 'write', consistency, address))
       return undefined;
     // The request needs an answer from other data centres too. Refuse commands that can answer only from this data

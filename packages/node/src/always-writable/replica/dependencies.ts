@@ -28,6 +28,8 @@ export interface ReplicaParts extends DatabaseEngine, Omit<RecordStoreDependenci
 export interface ReplicaDependencies extends ReplicaParts {
   /** Whether the slot lost records to corruption and has not been recounted yet. */
   readonly isUncounted: (slot: number) => boolean;
+  /** Whether requests must wait for the writes that this node copies after a missed flush (late-writes.ts). */
+  readonly awaitsLateWrites: (database: number | undefined, slot?: number) => boolean;
   /** Whether the key counts are being rebuilt. Until the rebuild ends, they are far too low. */
   readonly isRebuildingCounts: () => boolean;
   /** Recounts a slot for which `isUncounted` is true, if that is possible right now. */

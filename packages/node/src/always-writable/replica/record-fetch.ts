@@ -8,7 +8,7 @@
 import { strict as assert } from 'node:assert';
 import { Buffer } from 'node:buffer';
 import { type IndependentReads, NOT_LOADED, SHARED_TRY } from '@kvd/lsm/internal';
-import { type FetchMessage, type FetchReplyMessage, slotOfAddress } from '@kvd/replication';
+import { databaseOfAddress, type FetchMessage, type FetchReplyMessage, slotOfAddress } from '@kvd/replication';
 import { MIXED, OMITTED_BYTES_MIN, outlineIn, unlessHeld } from '@kvd/replication/internal';
 import type { ReplicaDependencies } from './dependencies.ts';
 import type { LongWrites } from './long-writes/long-writes.ts';
@@ -148,10 +148,11 @@ export class RecordFetch<Request extends FetchRequest> implements IndependentRea
   }
 
   #standingOf(address: Uint8Array): Standing {
-    const { copies, placement, generations } = this.#parts.deps;
+    const { copies, placement, generations, awaitsLateWrites } = this.#parts.deps;
     const problem = addressProblem(address, generations);
     if (problem !== '') return problem;
     const slot = slotOfAddress(address);
+    if (awaitsLateWrites(databaseOfAddress(address), slot)) return 'generation';
     if (placement.isOutdated(slot, this.request.header.ringEpoch)) return 'epoch';
     if (placement.owns(slot)) {
       if (copies.areInSync(slot)) return 'owner';

@@ -40,6 +40,7 @@ import {
   withValuesOf,
 } from '@kvd/replication/internal';
 import type { Job } from '../../database/executor/long-work.ts';
+import { isRequestAddress } from '../../key-formats/request-keys.ts';
 import { removedIn } from './collections/visibility.ts';
 import { hasChanged, isConflict, type Writer, writerOfResumed } from './conflicts.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
@@ -517,13 +518,11 @@ export class ReplicaMerge {
   }
 }
 
-/** Whether the item is a record in the bundle's slot, database and generation. */
+/** Whether the item is a record in the bundle's slot, database and generation, or a request key in that slot. */
 function isPartOf(bundle: ReplicaItem, { address, record }: ReplicaItem): boolean {
-  return (
-    !isBundle(record) &&
-    isAddress(address) &&
-    asBuffer(address).compare(bundle.address, 0, PLACE_BYTES, 0, PLACE_BYTES) === 0
-  );
+  if (isBundle(record) || !isAddress(address)) return false;
+  if (isRequestAddress(address)) return slotOfAddress(address) === slotOfAddress(bundle.address);
+  return asBuffer(address).compare(bundle.address, 0, PLACE_BYTES, 0, PLACE_BYTES) === 0;
 }
 
 function isExpiredHeader({ collection, bytes }: DottedRecord['values'][number]): boolean {

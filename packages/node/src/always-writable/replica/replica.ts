@@ -52,6 +52,7 @@ export class Replica {
   readonly decisions: DecisionStore;
   readonly dots: ReplicaDependencies['dots'];
   readonly unreadable: ReplicaDependencies['unreadable'];
+  readonly awaitsLateWrites: ReplicaDependencies['awaitsLateWrites'];
   readonly memory: ReplicaDependencies['memory'];
   readonly summaries: ReplicaDependencies['summaries'];
   readonly fetchParts: FetchParts;
@@ -72,6 +73,7 @@ export class Replica {
     this.fetchParts = { deps: dependencies, store: this.store, longWrites: this.longWrites };
     this.dots = dependencies.dots;
     this.unreadable = dependencies.unreadable;
+    this.awaitsLateWrites = dependencies.awaitsLateWrites;
   }
 
   privateRun(slot: number): PrivateRun {
@@ -177,7 +179,7 @@ export class Replica {
   #isOtherGeneration({ database, generation }: Pick<ScanRange, 'database' | 'generation'>): boolean {
     const isOther = generation !== this.#deps.generations.generationOf(database);
     if (isOther) this.counters.otherGeneration++;
-    return isOther;
+    return isOther || this.awaitsLateWrites(database);
   }
 
   /** False for an invalid range too. */

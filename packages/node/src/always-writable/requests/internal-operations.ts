@@ -9,12 +9,12 @@ import {
   type SequenceResult,
   type WriteOperation,
 } from '@kvd/replication';
-import { addressOfKey } from '@kvd/replication/internal';
 import { keysOf } from '../../database/command-traits.ts';
 import type { CommandTable } from '../../database/database.ts';
 import { EVICT, specOf, unwrapped } from '../../database/executor/internal-commands.ts';
 import { isPublish } from '../../database/messages/publish.ts';
 import { isShipped } from '../../database/scripts/shipping.ts';
+import { addressOfAnyKey } from '../../key-formats/request-keys.ts';
 import type { LookedAt } from './stages.ts';
 
 /**
@@ -84,7 +84,7 @@ export function lookedAt(table: CommandTable, { commands }: CommandsOperation, a
       const text = key.toString('latin1');
       let ofKey = keys.get(text);
       if (ofKey === undefined) {
-        const made = addressOfKey(slot, keyspace, generation, key);
+        const made = addressOfAnyKey(slot, keyspace, generation, key);
         keys.set(text, (ofKey = made));
         if (!made.equals(address)) records.set(made.toString('latin1'), made);
       }

@@ -1,6 +1,7 @@
 /**
- * The request ids of recent flushes. A flush would remove a request key, so each member lists the ids of its own flushes
- * in a cluster setting. An id is stored in the same change of the table as the generations that its flush has raised.
+ * The request ids of recent flushes. A flush is no decision of a slot, and so has no request key. Each member lists the
+ * ids of its own flushes in a cluster setting. An id is stored in the same change of the table as the generations that
+ * its flush has raised.
  */
 import { Buffer } from 'node:buffer';
 import { type KeyspaceStamp, type KeyspaceTable, wallMsOf } from '@kvd/replication';

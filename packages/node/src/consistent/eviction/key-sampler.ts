@@ -4,7 +4,6 @@
  */
 import type { Candidate, Sample } from '../../database/eviction/cache.ts';
 import { LapSample } from '../../database/eviction/lap-sample.ts';
-import { isRequestKey } from '../../key-formats/request-keys.ts';
 import { addressIn, splitAddress } from '../pages/addresses.ts';
 import { type Binary, bufferOf } from '../pages/binary.ts';
 import type { KeyTable } from '../pages/key-table.ts';
@@ -57,7 +56,6 @@ export class KeySampler {
       this.isWithinLap = found.length === count || seen++ === ENTRIES_PER_CANDIDATE_MAX * count;
       if (this.isWithinLap) return found;
       const candidate = { key: bufferOf(name), deadlineMs: dueMs };
-      if (isRequestKey(candidate.key)) continue;
       found.push(candidate);
       if (this.#lap.wants(expiringCount) && deadlineOf(keys, candidate.key) !== undefined) this.#lap.add(candidate);
     }

@@ -436,7 +436,7 @@ export class TransactionRunner {
   }
 
   #findDue(untilMs: number): void {
-    const [first] = this.#begin().keys.list('x', this.#dueMs, Math.min(untilMs, Number.MAX_SAFE_INTEGER));
+    const [first] = this.#begin().keys.listAllDue(this.#dueMs, Math.min(untilMs, Number.MAX_SAFE_INTEGER));
     this.#dueMs = first?.[0] ?? untilMs;
   }
 

@@ -3,9 +3,11 @@
  *
  *   h                                                 the header
  *   d | generation | k | hash of the key | key        a key; the hash is the cursor of SCAN
- *   d | generation | k | 2^32 | key                   a request key, which lies beyond every scan
  *   d | generation | p | object id | tree | number    a page
  *   d | generation | x | time | key                   the key, or one of its fields, expires then
+ *
+ * Request keys have the hash 2^32, and no pages. They and their deadlines have a generation of their own, which no flush
+ * removes.
  */
 import { Buffer } from 'node:buffer';
 import { LOADING_PREFIX } from '../../key-formats/loading-markers.ts';
@@ -16,6 +18,7 @@ import { type Binary, binaryOfNumber, NUMBER_BYTES, numberAt } from './binary.ts
 export const HEADER_ADDRESS = 'h';
 /** All hashes of users' keys are below this one. */
 export const REQUEST_HASH: number = 2 ** 32;
+export const REQUEST_GENERATION: number = Number.MAX_SAFE_INTEGER;
 export const FAMILY_AT: number = 1 + NUMBER_BYTES;
 const NUMBER_AT = FAMILY_AT + 1;
 const REST_AT = NUMBER_AT + NUMBER_BYTES;
@@ -74,7 +77,7 @@ export function keyAddress(generation: number, key: Uint8Array): Binary {
   if (isSame) return recent.address;
   SCRATCH.set(key, REST_AT);
   if (key.length >= REQUEST_KEY_BYTES_MIN && isRequestKey(key))
-    return fromScratch(generation, 'k', REQUEST_HASH, key.length);
+    return fromScratch(REQUEST_GENERATION, 'k', REQUEST_HASH, key.length);
   let address = fromScratch(generation, 'k', hash >>> 0, key.length);
   // The first page of a scan has all loading markers.
   if (address.startsWith(LOADING_PREFIX, REST_AT)) address = fromScratch(generation, 'k', 0, key.length);
@@ -111,9 +114,10 @@ export function splitPageAddress(address: Binary): Record<'object' | 'tree' | 'n
   };
 }
 
-/** Undefined unless the address is of this generation. */
+/** Undefined unless the address is of this generation, or of that of the request keys. */
 export function familyIn(generation: number, address: Binary): string | undefined {
-  return numberAt(address, 1) === generation ? address[FAMILY_AT] : undefined;
+  const own = numberAt(address, 1);
+  return own === generation || own === REQUEST_GENERATION ? address[FAMILY_AT] : undefined;
 }
 
 /** No shorter address is that of a request key. */

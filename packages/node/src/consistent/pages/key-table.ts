@@ -17,6 +17,7 @@ import {
   splitAddress,
   isOfRequest,
   REQUEST_ADDRESS_BYTES_MIN,
+  REQUEST_GENERATION,
   REQUEST_HASH,
 } from './addresses.ts';
 import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
@@ -171,7 +172,7 @@ export class KeyTable {
     this.changes.log?.add('COPY', source, keyOfAddress(target), 'REPLACE');
   }
 
-  /** Removes all keys. It must be a command of its own. */
+  /** Removes all keys, except request keys. It must be a command of its own. */
   clear(tag?: number): void {
     const header = this.#editHeader();
     if (tag !== undefined) this.changes.removePrefix(flushTagPrefix(this.generation, tag));
@@ -191,6 +192,19 @@ export class KeyTable {
   ): Generator<readonly [number: number, key: Binary]> {
     const [first, end] = [addressIn(this.generation, family, from), addressIn(this.generation, family, until)];
     for (const address of this.changes.addresses(first, end)) yield splitAddress(address);
+  }
+
+  /** Like `list` for the family `x`, but with the request keys. */
+  *listAllDue(from: number, until: number): Generator<readonly [dueMs: number, key: Binary]> {
+    const [first, end] = [addressIn(REQUEST_GENERATION, 'x', from), addressIn(REQUEST_GENERATION, 'x', until)];
+    using requests = this.changes.addresses(first, end).map(splitAddress);
+    let request = requests.next().value;
+    for (const entry of this.list('x', from, until)) {
+      for (; request !== undefined && request[0] < entry[0]; request = requests.next().value) yield request;
+      yield entry;
+    }
+    if (request !== undefined) yield request;
+    yield* requests;
   }
 
   /** When the key or the first of its fields expires. */
@@ -318,8 +332,10 @@ export class KeyTable {
     let record = this.changes.get<KeyRecord>(address);
     if (isEmptied(record)) this.replace(address, (record = undefined));
     const dueMs = record === undefined ? Infinity : this.dueMs(address, record);
-    if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
-    if (address.length >= REQUEST_ADDRESS_BYTES_MIN && isOfRequest(address)) return;
+    const isRequest = address.length >= REQUEST_ADDRESS_BYTES_MIN && isOfRequest(address);
+    if (dueMs !== before.dueMs)
+      this.#reindex(isRequest ? REQUEST_GENERATION : this.generation, keyOfAddress(address), before.dueMs, dueMs);
+    if (isRequest) return;
     if (record !== undefined || before.existed) this.changed?.add(address);
     const expiring = Number(record?.deadlineMs !== undefined) - Number(before.hadDeadline);
     if (expiring !== 0) this.#editHeader().expiringCount += expiring;
@@ -330,10 +346,10 @@ export class KeyTable {
       logDeadline(this.changes.log, address, record);
   }
 
-  #reindex(key: Binary, beforeMs: number, dueMs: number): void {
-    if (beforeMs !== Infinity) this.changes.set(addressIn(this.generation, 'x', beforeMs, key), undefined);
+  #reindex(generation: number, key: Binary, beforeMs: number, dueMs: number): void {
+    if (beforeMs !== Infinity) this.changes.set(addressIn(generation, 'x', beforeMs, key), undefined);
     if (dueMs === Infinity) return;
-    this.changes.set(addressIn(this.generation, 'x', dueMs, key), INDEX_ENTRY);
+    this.changes.set(addressIn(generation, 'x', dueMs, key), INDEX_ENTRY);
     this.earliestDueMs = Math.min(dueMs, this.earliestDueMs ?? Infinity);
   }
 }

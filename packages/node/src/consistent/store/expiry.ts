@@ -71,7 +71,7 @@ function removeDue(scope: Scope, key: Buffer, address: Binary): void {
 export function sweep(scope: Scope, { fromMs, most }: { readonly fromMs: number; readonly most: number }): number {
   const { keys, nowMs } = scope;
   let left = most;
-  for (const [dueMs, key] of keys.list('x', fromMs, nowMs + 1)) {
+  for (const [dueMs, key] of keys.listAllDue(fromMs, nowMs + 1)) {
     if (scope.guard?.isLocked(key)) continue;
     left -= keys.run(() => removeExpired(scope, keys.addressOf(bufferOf(key)), left));
     if (left <= 0) return dueMs;
@@ -87,7 +87,6 @@ export function countExpired(scope: Scope): readonly [count: number, validUntilM
   for (const [dueMs, key] of keys.list('x', sweptUntilMs, validUntilMs)) {
     if (dueMs > nowMs) return [count, Math.min(dueMs, validUntilMs)];
     const address = keys.addressOf(bufferOf(key));
-    if (isOfRequest(address)) continue;
     if (isAllExpired(scope, address)) count++;
     // The index has only the first deadline of this hash.
     else validUntilMs = nowMs + 1;

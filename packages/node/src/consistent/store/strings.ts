@@ -18,6 +18,7 @@ import {
 } from '@kvd/redis';
 import { mayExpire } from '@kvd/replication/internal';
 import { type ChangeList, PIECE_BYTES } from '../history/change-list.ts';
+import { isOfRequest } from '../pages/addresses.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { isPagedString, type KeyRecord, newKey, pageOf } from '../pages/records.ts';
 import { liveAddress } from './expiry.ts';
@@ -90,7 +91,7 @@ export class PagedStrings implements KeyWriter, StringParts {
       if (before !== undefined) keys.delete(address);
       return { applied, value: old };
     }
-    if (value.length > INLINE_BYTES_MAX) {
+    if (value.length > INLINE_BYTES_MAX && !isOfRequest(address)) {
       this.#scope.budget.countAsOverhead(PAGING_BYTES);
       keys.replace(address, newKey(this.#type, '', deadlineMs));
       this.#writeParts(address, value.length, [[0, this.#scope.checked(value)]]);

@@ -342,7 +342,8 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   #chooseFallback(entry: ReadEntry<Read>): boolean {
-    const chosen = entry.chooseFallback(this.#deps.self, this.#deps.reach);
+    // An owner that has refused as outdated is up, so no fallback holds its writes.
+    const chosen = !entry.isOutdated && entry.chooseFallback(this.#deps.self, this.#deps.reach);
     if (chosen) this.counters.standIns++;
     return chosen;
   }

@@ -5,7 +5,8 @@
  *
  *   1. The node learns of a flush late. It marks the database as having late writes, in the batch that stores the new
  *      keyspace table.
- *   2. The values that were written after the flush are sent to their owners.
+ *   2. The values that were written after the flush are sent to their owners, slot by slot. Until a slot is copied,
+ *      this node refuses the requests that read it. Their entry nodes retry them, and that slot is copied next.
  *   3. The node removes the mark.
  *
  *   node-local area   `late/`, database u16 → hybrid time of the flush, u64
@@ -37,8 +38,8 @@ import {
   SLOT_MAX,
 } from '@kvd/replication';
 import { decodeOutline, hasOmitted } from '@kvd/replication/internal';
-import { slotOf } from '@kvd/ring';
-import { layoutOf, onlySlotOf } from '../../../cluster/databases/database-layout.ts';
+import { SLOT_COUNT, slotOf } from '@kvd/ring';
+import { layoutOf, onlySlotOf, SLOT_OF_DATABASE } from '../../../cluster/databases/database-layout.ts';
 import { flushTimeOf } from '../../../cluster/databases/flush-times.ts';
 import type { KeyspaceRegistry } from '../../../cluster/keyspaces/registry.ts';
 import { BackgroundJob } from '../../../resources/background.ts';
@@ -66,14 +67,22 @@ export interface LateWritesDependencies extends JobDependencies<'placement' | 'd
   readonly log: Runtime['log'];
   /** Called when a database's older generations may be dropped. */
   readonly onReleased: () => void;
+  /** Called while requests wait for the copy. */
+  readonly onDelay: () => void;
 }
+
+/** A record or a hint, the number of a slot that has no more of them, or undefined for a step that finds neither. */
+type Found = ReplicaItem | number | undefined;
 
 /** A walk over the older generations of one database. */
 interface Pass {
   readonly database: number;
   readonly generation: number;
-  /** Yields each record and hint. Yields undefined for a step that finds neither. */
-  readonly found: Iterator<ReplicaItem | undefined>;
+  readonly found: Iterator<Found>;
+  /** The slots that requests wait for, and that the walk has not reached. */
+  readonly wanted: Set<number>;
+  /** The slots whose late writes are durable in the new generation. */
+  readonly copied: Set<number>;
   records: number;
 }
 
@@ -87,8 +96,11 @@ export class LateWrites {
    */
   readonly #prepared = new Map<number, HybridTime>();
   readonly #next: BackgroundJob;
-  #pass: Pass | undefined;
+  /** By database. */
+  readonly #passes = new Map<number, Pass>();
   #isBusy = false;
+  /** Whether a request was delayed since the last step. */
+  #hasDelayed = false;
 
   /** The constructor subscribes to new generations. It must run before any component that drops data subscribes. */
   constructor(dependencies: LateWritesDependencies) {
@@ -116,13 +128,32 @@ export class LateWrites {
     return (database === undefined ? this.pending > 0 : this.#marks.has(database)) ? 0 : Infinity;
   }
 
+  /**
+   * Returns whether a request must wait, because its slot may lack late writes. Considers all databases if `database` is
+   * undefined, and all slots if `slot` is.
+   */
+  delays(database: number | undefined, slot?: number): boolean {
+    if (this.pending === 0) return false;
+    let isDelayed = false;
+    for (const each of database === undefined ? this.#marks.keys() : [database]) {
+      if (!this.#marks.has(each) || !this.#deps.databases.list.includes(each)) continue;
+      const { generation, copied, wanted } = this.#passOf(each);
+      // The only slot of a single-slot database may get keys from all slots of an older generation.
+      const onlySlot = onlySlotOf(each, generation);
+      if (slot !== undefined && (onlySlot === undefined ? copied.has(slot) : slot !== onlySlot)) continue;
+      if (slot !== undefined) wanted.add(slot);
+      isDelayed = this.#hasDelayed = true;
+    }
+    return isDelayed;
+  }
+
   wake(): void {
     if (this.pending > 0 && !this.#next.isDue && !this.#isBusy) this.#next.soon();
   }
 
   stop(): void {
     this.#next.stop();
-    this.#endPass();
+    for (const database of this.#passes.keys()) this.#endPass(database);
   }
 
   #prepare(table: KeyspaceTable, batch: WriteBatch): void {
@@ -144,7 +175,7 @@ export class LateWrites {
 
   #raised(database: number): void {
     const since = this.#prepared.get(database);
-    if (this.#pass?.database === database) this.#endPass();
+    this.#endPass(database);
     if (since === undefined) return void this.#marks.delete(database);
     this.#marks.set(database, since);
     if (this.#deps.databases.list.includes(database)) this.#endTenures();
@@ -172,14 +203,16 @@ export class LateWrites {
   }
 
   #step(): void {
-    const [database] = this.#marks.keys();
+    const marked = [...this.#marks.keys()];
+    const database = marked.find((each) => this.#passes.get(each)?.wanted.size) ?? marked[0];
     if (database === undefined) return;
-    const generation = this.#deps.generations.generationOf(database);
-    const pass = (this.#pass ??= { database, generation, found: this.#older(database, generation), records: 0 });
+    if (this.#hasDelayed) this.#deps.onDelay();
+    this.#hasDelayed = false;
+    const pass = this.#passOf(database);
     const ended = (error?: Error): void => {
       this.#isBusy = false;
       if (error === undefined) return this.wake();
-      this.#endPass();
+      this.#endPass(database);
       this.#next.after(PAUSE_AFTER_ERROR_MS);
     };
     this.#isBusy = true;
@@ -192,42 +225,53 @@ export class LateWrites {
     }
     pass.records += page.items.length;
     this.#deliver(page.items, (error) => {
-      if (error === undefined && page.isLast && pass === this.#pass) this.#unmark(pass, ended);
+      if (error === undefined) for (const slot of page.slots) pass.copied.add(slot);
+      if (error === undefined && page.isLast && pass === this.#passes.get(database)) this.#unmark(pass, ended);
       else ended(error);
     });
   }
 
-  #endPass(): void {
-    this.#pass?.found.return?.();
-    this.#pass = undefined;
+  #passOf(database: number): Pass {
+    return this.#passes.getOrInsertComputed(database, () => {
+      const [generation, wanted] = [this.#deps.generations.generationOf(database), new Set<number>()];
+      const found = this.#older(database, generation, wanted);
+      return { database, generation, found, wanted, copied: new Set(), records: 0 };
+    });
+  }
+
+  #endPass(database: number): void {
+    this.#passes.get(database)?.found.return?.();
+    this.#passes.delete(database);
   }
 
   #nextPage({ database, generation, found }: Pass): Page {
     const since = Math.max(this.#marks.get(database) ?? Infinity, this.#deps.old());
-    const items: ReplicaItem[] = [];
+    const [items, slots]: [ReplicaItem[], number[]] = [[], []];
     for (let looks = 0, bytes = 0; looks < STEP.looks && items.length < STEP.records && bytes < STEP.bytes; looks++) {
       if (looks > 0 && this.#deps.background.isSliceSpent) break;
       const { done, value: item } = found.next();
-      if (done) return { items, isLast: true };
-      if (item === undefined) continue;
+      if (done) return { items, slots, isLast: true };
+      if (typeof item === 'number') slots.push(item);
+      if (typeof item !== 'object') continue;
       bytes += item.record.length;
       const record = writtenAfter(since, item.record);
       if (record !== undefined) items.push({ address: addressIn(generation, item.address), record });
     }
-    return { items, isLast: false };
+    return { items, slots, isLast: false };
   }
 
   /**
    * Yields the records and hints of the database's generations before `generation`. Iterates backwards within a slot,
    * so that a collection's elements come before its header.
    */
-  *#older(database: number, generation: number): Generator<ReplicaItem | undefined> {
+  *#older(database: number, generation: number, wanted: Set<number>): Generator<Found> {
     const { engine, databases } = this.#deps;
     if (!databases.list.includes(database)) return;
     for (const { address, items } of unappliedBundles(engine))
       if (databaseOfAddress(address) === database && generationOfAddress(address) < generation)
         yield* items.toReversed();
-    for (let slot = 0; slot <= SLOT_MAX; slot++) {
+    // An older generation may have had a single slot, whose keys now belong to any slot. So that one comes first.
+    for (const slot of slotsInOrder(SLOT_OF_DATABASE[database] as number, wanted)) {
       const range = { gte: placeOf(slot, database, 0), lt: placeOf(slot, database, generation) };
       using cursor = engine.cursor({ ...range, reverse: true, fillCache: false });
       while (cursor.next()) {
@@ -238,7 +282,7 @@ export class LateWrites {
           yield { address: parseHintKey(key).address, record: recordOfHint(cursor.value) };
         else yield undefined;
       }
-      yield undefined;
+      yield slot;
     }
   }
 
@@ -279,8 +323,8 @@ export class LateWrites {
     if (this.#prepared.has(database) && this.#prepared.get(database) !== this.#marks.get(database))
       return done(new Error('another flush has arrived'));
     engine.commit(new WriteBatch().useReserve().delete(markOf(database)), 'sync', (error) => {
-      if (error === undefined && pass === this.#pass) {
-        this.#endPass();
+      if (error === undefined && pass === this.#passes.get(database)) {
+        this.#endPass(database);
         this.#marks.delete(database);
         if (records > 0) log('warn', 'late-writes-kept', { database, records });
         onReleased();
@@ -292,7 +336,20 @@ export class LateWrites {
 
 interface Page {
   readonly items: readonly ReplicaItem[];
+  /** The slots that end in this page. */
+  readonly slots: readonly number[];
   readonly isLast: boolean;
+}
+
+/** Yields each slot once. It begins with `first`, and then prefers the slots in `wanted`, which it removes from there. */
+function* slotsInOrder(first: number, wanted: Set<number>): Generator<number> {
+  const isTaken = new Uint8Array(SLOT_COUNT);
+  for (let next = 0, slot = first; slot < SLOT_COUNT; slot = wanted.values().next().value ?? next++) {
+    wanted.delete(slot);
+    if (isTaken[slot] === 1) continue;
+    isTaken[slot] = 1;
+    yield slot;
+  }
 }
 
 /**

@@ -204,9 +204,10 @@ export class Deciders {
   }
 
   #mayAgree(from: string, note: decisions.Proposal | decisions.Confirmation): boolean {
-    const { keyspaces, spread, fence, now } = this.#deps;
+    const { keyspaces, replica, spread, fence, now } = this.#deps;
     const { slot } = note;
     if (!note.hasPreRead && fence.stops(from, slot, now())) return false;
+    if (replica.awaitsLateWrites(undefined, slot)) return false;
     if (note.type === 'confirm') return true;
     const { bundle, hasOutlines } = note.decision;
     const problem = bundle.length === 0 ? '' : addressProblem(firstAddressOf(bundle), keyspaces);

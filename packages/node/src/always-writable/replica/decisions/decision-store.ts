@@ -22,6 +22,7 @@ import { decisions, writeUint32 } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
 import { UNENROLLED_KEY } from '../../../cluster/replicas/replica-states.ts';
 import type { Job } from '../../../database/executor/long-work.ts';
+import { isRequestAddress } from '../../../key-formats/request-keys.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
 import type { LongWrites } from '../long-writes/long-writes.ts';
 import { logBundle } from '../long-writes/unapplied-bundles.ts';
@@ -190,13 +191,15 @@ export class DecisionStore implements decisions.DeciderDisk {
     const { intents, longWrites, merges } = this.#parts;
     const { slot, decision, partners } = entry;
     const own = partners && intents.changesIn(slot);
-    const items = own?.items ?? (decision.bundle.length === 0 ? [] : decodeBundle(decision.bundle).items);
-    if (!this.#isWanted(entry, items)) return undefined;
+    const all = own?.items ?? (decision.bundle.length === 0 ? [] : decodeBundle(decision.bundle).items);
+    const items = this.#wantedOf(entry, all);
+    if (items.length === 0) return undefined;
     if (items.length > longWriteSizes.longItems && longWrites.mayLog(decision.bundle.length)) return items;
     expectBytes(batch, decision.bundle.length);
     const putAll = (): void => {
       // If nothing has changed in the slot since the commands ran, each new record is its own merge with the stored one.
-      if (own?.version !== keeper.versionOf(slot)) for (const item of items) merges.mergeDecided(batch, item);
+      if (own?.version !== keeper.versionOf(slot) || items !== all)
+        for (const item of items) merges.mergeDecided(batch, item);
       else for (const { address, held, record, known } of own.items) keeper.put(batch, address, held, record, known);
     };
     if (items.length > 1) keeper.together(batch, putAll);
@@ -204,14 +207,18 @@ export class DecisionStore implements decisions.DeciderDisk {
     return undefined;
   }
 
-  /** Throws if the records belong to a generation that this node has not heard of. They all have the same one. */
-  #isWanted({ slot, decision }: Entry, [first]: readonly ReplicaItem[]): boolean {
-    const { generations, placement, stable } = this.#deps;
+  /**
+   * Returns the records to store. Only request keys outlive a flush. Throws if the other records belong to a generation
+   * that this node has not heard of. They all have the same one.
+   */
+  #wantedOf({ slot, decision }: Entry, items: readonly ReplicaItem[]): readonly ReplicaItem[] {
+    const [{ generations, placement, stable }, first] = [this.#deps, items[0]];
     // All owners have the records of a decision from before the stable time, or later deletes whose tombstones may be gone.
-    if (first === undefined || !placement.holds(slot) || decision.head.time < stable()) return false;
+    if (first === undefined || !placement.holds(slot) || decision.head.time < stable()) return [];
     const { address } = first;
-    if (addressProblem(address, generations) === '') return true;
-    if (generationOfAddress(address) < generations.generationOf(databaseOfAddress(address))) return false;
+    if (addressProblem(address, generations) === '') return items;
+    if (generationOfAddress(address) < generations.generationOf(databaseOfAddress(address)))
+      return items.filter((item) => isRequestAddress(item.address));
     throw new Error('the decision is of an unknown generation');
   }
 

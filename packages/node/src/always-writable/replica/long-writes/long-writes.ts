@@ -147,8 +147,12 @@ export class LongWrites {
     };
     for (let at = 0; at < items.length; at += sizes.items) {
       yield;
-      // After a flush, the bundle stays for the kept copy. It is dropped with its generation.
-      if (!isCurrent(address, generations)) return engine.commit(batch.clear(), durability, done);
+      // After a flush, the bundle stays for the kept copy. It is dropped with its generation. Only request keys remain.
+      if (!isCurrent(address, generations)) {
+        const refusal = store(items.slice(at).filter((item) => isCurrent(item.address, generations)));
+        if (refusal !== undefined) this.#store.undo(slot);
+        return engine.commit(batch.clear(), durability, done);
+      }
       this.effectiveMs = loggedMs;
       const refusal = store(items.slice(at, at + sizes.items));
       this.effectiveMs = undefined;

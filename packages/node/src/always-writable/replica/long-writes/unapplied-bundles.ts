@@ -21,7 +21,7 @@ import type { DatabasesInUse } from '../records/databases-in-use.ts';
 const UNAPPLIED = localKey(FAMILY.nodeState, Buffer.from('unapplied/'));
 
 export interface UnappliedBundle {
-  /** That of its first record. All have the same slot, database and generation. */
+  /** That of its first record. All have the same slot, and all but request keys the same database and generation. */
   readonly address: Uint8Array;
   readonly items: readonly ReplicaItem[];
 }

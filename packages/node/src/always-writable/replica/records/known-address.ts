@@ -11,13 +11,13 @@ import { KEY_BYTES_MAX } from '@kvd/lsm';
 import {
   hintPrefix,
   databaseOfAddress,
-  DATABASES,
   FAMILY,
   familyPrefix,
   generationOfAddress,
   isRecordAddress,
   localKey,
 } from '@kvd/replication';
+import { STORED_DATABASES } from '../../../key-formats/request-keys.ts';
 
 /** Slot, database, generation: what an address begins with. In an engine key, the family byte follows. */
 export const PLACE_BYTES = 8;
@@ -42,13 +42,13 @@ export type AddressProblem = '' | 'corrupt' | 'generation';
 
 export function addressProblem(address: Uint8Array, generations: Generations): AddressProblem {
   const database = databaseOfAddress(address);
-  if (database >= DATABASES || !isRecordAddress(address)) return 'corrupt';
+  if (database >= STORED_DATABASES || !isRecordAddress(address)) return 'corrupt';
   return generationOfAddress(address) === generations.generationOf(database) ? '' : 'generation';
 }
 
 /** Whether this is a valid record address in an existing database, in any generation. */
 export function isAddress(address: Uint8Array): boolean {
-  return isRecordAddress(address) && databaseOfAddress(address) < DATABASES;
+  return isRecordAddress(address) && databaseOfAddress(address) < STORED_DATABASES;
 }
 
 /** Whether the address is in its database's current generation. The address must be valid. */

@@ -29,7 +29,7 @@ import {
   storageKey,
 } from '@kvd/replication';
 import { addPlainHash, PlainRecord, transientKey, hasOmitted } from '@kvd/replication/internal';
-import { isRequestAddress, REQUEST_KEY_BYTES_MIN } from '../../../key-formats/request-keys.ts';
+import { isRequestAddress } from '../../../key-formats/request-keys.ts';
 import type { ConflictIndex } from './conflict-index.ts';
 import type { DatabaseEngine } from './databases-in-use.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
@@ -176,8 +176,7 @@ export class RecordKeeper {
   ): void {
     const ofElement = isElement(address);
     const expires = (old?.deadlineMs ?? present.deadlineMs) !== undefined;
-    const expiresUncounted =
-      expires && (ofElement || (address.length > REQUEST_KEY_BYTES_MIN && isRequestAddress(address)));
+    const expiresUncounted = expires && (ofElement || isRequestAddress(address));
     if (this.frontier !== undefined || expiresUncounted || this.#awaitsRecount(address))
       return this.#putDecoded(batch, address, old?.bytes, present.bytes, known);
     const { sums, summaries, seed } = this.stores;
@@ -213,7 +212,7 @@ export class RecordKeeper {
 
   /** What a stored record counts towards the size of its database. */
   sizeOf(address: Uint8Array, held: Uint8Array): number {
-    if (!isRequestAddress(address) && this.#old.read(held, true)) return sizeOfPlain(address, this.#old);
+    if (this.#old.read(held, true)) return sizeOfPlain(address, this.#old);
     return sizeOfShare(address, this.#heldShare(address, hashedRecord(this.stores.seed, address, held)));
   }
 

@@ -32,7 +32,6 @@ import { decodeOutline, PlainRecord, plainHash } from '@kvd/replication/internal
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
 import { isCollectionType, Glob } from '@kvd/redis';
-import { isRequestAddress } from '../../../key-formats/request-keys.ts';
 import { outlineAt } from './stored-outlines.ts';
 
 export type ScanRange = Pick<
@@ -142,7 +141,6 @@ function scanSlots(
     if (page.visited === 0 && range.after.length > 0 && Buffer.compare(address, range.after) <= 0) continue;
     if (page.visited++ === limit || page.bytes > PAGE_BYTES_MAX) return page.last;
     page.last = address;
-    if (isRequestAddress(address)) continue;
     if (page.match !== undefined) {
       const name = decodeAddress(address).key as Buffer;
       page.bytes += name.length + page.match.stepsFor(name);

@@ -10,7 +10,7 @@ import {
   ZERO_HASH,
 } from '@kvd/replication';
 import type { PlainRecord } from '@kvd/replication/internal';
-import { isRequestAddress, REQUEST_KEY_BYTES_MIN } from '../../../key-formats/request-keys.ts';
+import { isRequestAddress } from '../../../key-formats/request-keys.ts';
 import type { ElementState } from '../collections/visibility.ts';
 
 export interface Share extends ElementState {
@@ -26,8 +26,7 @@ export interface Share extends ElementState {
 export function shareOf({ address, hash, record }: HashedRecord): Share {
   const untilMs = shownUntilMs(record);
   const dueMs = expiryDueMs(record);
-  const isRequestKey = address.length > REQUEST_KEY_BYTES_MIN && isRequestAddress(address);
-  const keys = untilMs > 0 && !isRequestKey ? 1 : 0;
+  const keys = untilMs > 0 && !isRequestAddress(address) ? 1 : 0;
   const expiring = untilMs < FOREVER_MS ? keys : 0;
   const overSince = dueMs === undefined ? endOf(record) : undefined;
   return { hash, keys, expiring, dueMs, endsKey: keys > 0 && dueMs === untilMs, overSince, record };

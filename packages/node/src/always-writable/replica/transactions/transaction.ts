@@ -21,9 +21,10 @@ import {
   VersionVector,
   wallMsOf,
 } from '@kvd/replication';
-import { addressOfKey, hasShortKey, WHY_NO_COPY } from '@kvd/replication/internal';
+import { hasShortKey, WHY_NO_COPY } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
 import { onlySlotOf } from '../../../cluster/databases/database-layout.ts';
+import { addressOfAnyKey } from '../../../key-formats/request-keys.ts';
 import { isReadOnly, isStrict, mayLackElements } from '../../requests/stages.ts';
 import { hasHeader } from '../collections/visibility.ts';
 import type { Extent } from '../records/record-store.ts';
@@ -215,6 +216,6 @@ export class Transaction extends TransactionScope {
     const { slot, address } = this.request;
     const [keyspace, generation] = [databaseOfAddress(address), generationOfAddress(address)];
     if ((onlySlotOf(keyspace, generation) ?? slotOf(key)) !== slot) throw new Refused(CROSS_SLOT);
-    return (this.#lastKey = this.records.key(addressOfKey(slot, keyspace, generation, key)));
+    return (this.#lastKey = this.records.key(addressOfAnyKey(slot, keyspace, generation, key)));
   }
 }

@@ -58,6 +58,7 @@ import {
 } from '@kvd/replication/internal';
 import { fitted } from '../../../cluster/keyspaces/consistency.ts';
 import { blindPut } from '../../../database/executor/key-operations.ts';
+import { isRequestAddress } from '../../../key-formats/request-keys.ts';
 import { tooMuch } from '../../../resources/error-reply.ts';
 import { type BudgetLimits, type RequestBudget, tooManyChanges } from '../../../resources/request-budget.ts';
 import { isReadOnly, mayLackElements, type Planned, requestIdOf } from '../../requests/stages.ts';
@@ -620,7 +621,7 @@ export class WorkingSet {
     for (const key of keys.values()) this.#addKey(changes, key);
     for (const key of keys.values())
       for (const element of key.elements.values()) this.#addElement(changes, key, element);
-    return changes;
+    return withRequestKeysLast(changes);
   }
 
   *changesInSteps(recordsPerStep: number): Generator<undefined, readonly Changed[]> {
@@ -637,7 +638,7 @@ export class WorkingSet {
         this.#noteDeadline(element);
         if (++seen % recordsPerStep === 0) yield;
       }
-    return changes;
+    return withRequestKeysLast(changes);
   }
 
   #noteDeadline({ before, record }: Touched, isWatched = false): void {
@@ -663,6 +664,16 @@ export class WorkingSet {
     if (record === undefined || !hasOmitted(record)) return record;
     return record.values.length === 1 && this.#deps.sendsOutline(this.#request) ? record : this.wholeRecord(touched);
   }
+}
+
+/** The first record of a bundle must tell the generation of its data. Request keys come before data in a transaction. */
+function withRequestKeysLast(changes: readonly Changed[]): readonly Changed[] {
+  if (changes.length < 2 || !isOfRequest(changes[0] as Changed)) return changes;
+  return [...changes.filter((each) => !isOfRequest(each)), ...changes.filter(isOfRequest)];
+}
+
+function isOfRequest({ address }: Changed): boolean {
+  return isRequestAddress(address);
 }
 
 function restore(states: EarlierState[]): void {
