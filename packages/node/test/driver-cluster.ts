@@ -140,6 +140,7 @@ export class DriverNode {
       keeper: local.keeper,
       counting: local.counting,
       expiry: local.expiry,
+      lateWrites: { pending: 0 },
       sweeper: local.sweeper,
       access: new Access(config, runtime),
       currentSlots: this.currentSlots,

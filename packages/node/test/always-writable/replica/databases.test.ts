@@ -119,7 +119,7 @@ describe('refusals', () => {
     raise(node, 1);
     expect(put(node, addressIn(1, 0, 'a'), 'v')).toEqual(['generation']);
     expect(put(node, addressIn(1, 2, 'a'), 'v')).toEqual(['generation']);
-    expect(put(node, addressIn(16, 0, 'a'), 'v')).toEqual(['corrupt']);
+    expect(put(node, addressIn(32, 0, 'a'), 'v')).toEqual(['corrupt']);
     expect(put(node, addressIn(1, 1, 'a'), 'v')).toEqual(['']);
     expect(node.replica.counters).toMatchObject({ otherGeneration: 2, refused: 1 });
     const range = { fromSlot: SLOT, toSlot: SLOT, after: Buffer.alloc(0), limit: 9, database: 1 };

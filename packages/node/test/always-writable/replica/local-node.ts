@@ -304,6 +304,7 @@ export class LocalNode {
       copies,
       isUncounted: (slot) => this.counting.isDue(slot),
       isRebuildingCounts: () => this.counting.isRebuilding,
+      awaitsLateWrites: () => false,
       countNow: (slot) => this.counting.countNow(slot),
       clock,
       rules: this.rules,

@@ -331,7 +331,7 @@ describe('replicate', () => {
     const place = { keyspace: 0, generation: 0, key: Buffer.from('a'), subkey: Buffer.alloc(0) };
     const ofNode = Buffer.concat([Buffer.from([0xff, 0xff, 0, 0, 0, 0, 0, 0]), Buffer.from('identity')]);
     const untermininated = addressOf('a').subarray(0, -1);
-    const noDatabase = encodeAddress({ ...place, slot: 1, keyspace: 16 });
+    const noDatabase = encodeAddress({ ...place, slot: 1, keyspace: 32 });
     const otherGeneration = encodeAddress({ ...place, slot: 1, generation: 1 });
     for (const address of [ofNode, untermininated, noDatabase, otherGeneration, Buffer.alloc(0)]) {
       for (const hintFor of [undefined, 'n2']) {
