@@ -274,6 +274,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     commandTable: host.commandTable,
     onUndone: () => lua.resetLibraries(),
     hasDeadlineOrigins: () => !versions.hasMemberBelow(MERGES_VERSION),
+    hasRequestKeys: () => !versions.hasMemberBelow(MERGES_VERSION),
+    keepIfLate: (items, decidedAt) => lateWrites.keepIfLate(items, decidedAt),
     sendsOutlines: () => placement.ring.datacenters.size <= 1,
     stable: () => stable.now,
     settled: () => stable.said,

@@ -150,6 +150,34 @@ it.each([3, 5])('of %i members, none misses a late write once the flush has arri
   await expectEverywhere({ DBSIZE: String(4 * numbers.length) });
 });
 
+it('a pop that is being decided when the flush arrives stays done', async () => {
+  const [flusher, ...others] = await boot();
+  scenario.call(flusher, ['FLUSHDB'], () => {});
+  await scenario.until(() => scenario.generationOnDisk(flusher.index, 0) > 0);
+  scenario.cut([flusher], others);
+  await scenario.wait(15_000);
+  const jobs = Array.from({ length: 50 }, (_, i) => i).join(' ');
+  const queues = Array.from({ length: 12 }, (_, i) => ({ key: `u${i}`, popped: [] as string[], isEmpty: false }));
+  await run(
+    others[0],
+    queues.map(({ key }) => `RPUSH ${key} ${jobs}`),
+  );
+  const pop = (queue: (typeof queues)[number]): void =>
+    scenario.call(others[0], ['LPOP', queue.key], (reply) => {
+      queue.isEmpty = reply === null;
+      if (/^\d+$/.test(textOf(reply))) queue.popped.push(textOf(reply));
+      if (!queue.isEmpty) scenario.later(0, () => pop(queue));
+    });
+  scenario.network.mendAll();
+  await scenario.until(() => others.some(({ node }) => node.services.reachable(flusher.id)));
+  for (const queue of queues) pop(queue);
+  await scenario.until(() => queues.every(({ isEmpty }) => isEmpty));
+  for (const { popped } of queues) {
+    expect(popped.filter((job, i) => popped.indexOf(job) < i)).toEqual([]);
+    expect(popped.at(-1)).toBe('49');
+  }
+});
+
 it('a crash right after they have learned of the flush loses nothing', async () => {
   const [a, b, c] = await boot();
   await run(a, BEFORE);

@@ -308,6 +308,29 @@ describe('a write that needs steps', () => {
   });
 });
 
+test('a write that keeps its id in its key does not run again after a flush', async () => {
+  const { scenario, say } = await start(KINDS['always-writable']);
+  const numbers = Array.from({ length: 12 }, (_, i) => i);
+  const writes = numbers.flatMap((i) => [
+    [`KVD.WITH REQUEST put${i} KVD.PUT op${i} old`, `op${i}`],
+    [`KVD.WITH REQUEST del${i} KVD.DEL od${i}`, `od${i}`],
+    [`KVD.WITH REQUEST add${i} DECISIONS local INCRBY on${i} 7`, `on${i}`],
+  ]);
+  for (const i of numbers.slice(6)) await say(0, `SET od${i} old`);
+  // Node 2 misses the writes, and coordinates some of their retries.
+  const [a, b, c] = scenario.cluster.machines;
+  scenario.cut([c], [a, b]);
+  await scenario.wait(5000);
+  for (const [write] of writes) expect(await say(0, write)).not.toContain('error');
+  scenario.network.mendAll();
+  while ((await say(0, 'FLUSHDB')) !== 'OK') await scenario.wait(10);
+  for (const [, key] of writes) await say(1, `SET ${key} 100`);
+  for (const [write, key] of writes) {
+    expect(await say(2, write)).toMatch(write.includes('INCRBY') ? /^7$/ : /^(?!error)/);
+    expect(await say(0, `GET ${key}`), write).toBe('100');
+  }
+});
+
 describe('in a partition', () => {
   async function split() {
     const started = await start({ consistent: false, nodes: 5 });

@@ -7,14 +7,19 @@
 import {
   type CommandsOperation,
   type Consistency,
+  databaseOfAddress,
   isElement,
   type RequestHeader,
   type WriteOutcome,
+  wallMsOf,
 } from '@kvd/replication';
 import { NOT_RUN, type WriteBatchRequest } from '@kvd/replication/internal';
+import { flushTimeOf } from '../../cluster/databases/flush-times.ts';
 import { STREAM_WRITE } from '../../cluster/driver/stream-ids.ts';
 import { fitted } from '../../cluster/keyspaces/consistency.ts';
-import { needsNoOwner } from '../requests/command-classes.ts';
+import { REQUEST_KEPT_MS } from '../../key-formats/request-keys.ts';
+import type { MemberVersions } from '../../peers/member-versions.ts';
+import { MERGES_VERSION, needsNoOwner } from '../requests/command-classes.ts';
 import { lookedAt } from '../requests/internal-operations.ts';
 import { areEqual } from '../requests/open-batches.ts';
 import {
@@ -27,6 +32,7 @@ import {
   type Refusal,
   SCRIPTS_WAITING,
 } from '../requests/refusals.ts';
+import { markerAddressOf } from '../requests/request-markers.ts';
 import { isReadOnly, type LookedAt, type PlannedWrite, type Received, type Scope } from '../requests/stages.ts';
 import { afterWait } from '../retries/request-ids.ts';
 import { ADVANCING, type CollectionSync } from './reads/collection-sync.ts';
@@ -70,6 +76,7 @@ interface PlannedBatch {
 export interface PathDependencies extends StageDependencies {
   readonly collectionSync: CollectionSync;
   readonly slotComparison: SlotComparison;
+  readonly versions: MemberVersions;
   /** Returns the reason why this node refuses to coordinate the request, or undefined if there is none. */
   readonly refusalOf: (request: Received) => Refusal | undefined;
 }
@@ -124,7 +131,7 @@ export class PlannedBatches {
     if (operation.type === 'commands') {
       made ??= this.#planCommands(received, header, replicas, seen);
       if (made === undefined) return;
-    }
+    } else if (freshness !== 'current') made = this.#planAfterFlush(received, replicas);
     const plan = made?.plan ?? planWrite(replicas, received, this.#out.mustPreRead(received));
     const scope = made ?? ONE_RECORD;
     const write = {
@@ -153,6 +160,17 @@ export class PlannedBatches {
     const routed = header.ringEpoch === epoch ? header : { ...header, ringEpoch: epoch };
     const batch = { header: routed, consistency, deadline, replicas, plan, writes: [write] };
     if (this.#planned.push(batch) === 1) this.#deps.run(this.#startPlanned);
+  }
+
+  /** An operation with a client's id may have run before a recent flush. Other replicas may then have its marker. */
+  #planAfterFlush(request: Received, replicas: WriteReplicas): CommandPlan | undefined {
+    const { keyspaces, replica, versions } = this.#deps;
+    const marker = markerAddressOf(request);
+    const flush = marker && flushTimeOf(keyspaces.table, databaseOfAddress(request.address));
+    if (!marker || !flush || wallMsOf(flush.answeredBy) + REQUEST_KEPT_MS < replica.nowMs()) return undefined;
+    if (request.isDecision || versions.hasMemberBelow(MERGES_VERSION)) return undefined;
+    const plan = planWrite(replicas, request, true);
+    return { plan: plan === 'write' ? 'read-first' : plan, records: [marker] };
   }
 
   /**

@@ -1,5 +1,5 @@
 /** The dependencies of the local replica. */
-import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
+import type { CommandsOperation, HybridTime, ReplicaItem, SequenceResult } from '@kvd/replication';
 import type { Closers } from '../../cluster/databases/closed-databases.ts';
 import type { CommandTable } from '../../database/database.ts';
 import type { Caches } from '../../database/eviction/cache.ts';
@@ -54,6 +54,10 @@ export interface ReplicaDependencies extends ReplicaParts {
    * a collection's deadline.
    */
   readonly hasDeadlineOrigins: () => boolean;
+  /** Whether every member stores request keys. */
+  readonly hasRequestKeys: () => boolean;
+  /** Takes the records of a decision that was committed after its generation had ended here (late-writes.ts). */
+  readonly keepIfLate: (items: readonly ReplicaItem[], decidedAt: HybridTime) => void;
   readonly probe: (name: string) => void;
   /** The maximum size of a value, in bytes. */
   readonly maxValueBytes: number;

@@ -5,7 +5,7 @@
 import { addsData } from '../requests/command-classes.ts';
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
-import { DiskWait, NO_WAIT, type ReadMode, retained } from '@kvd/lsm/internal';
+import { DiskWait, NO_WAIT, type ReadMode, retained, TRANSIENT } from '@kvd/lsm/internal';
 import {
   type Applied,
   applyOperation,
@@ -13,10 +13,13 @@ import {
   databaseOfAddress,
   decodeAddress,
   decodeRecord,
+  encodeBundle,
   encodeRecord,
   encodeSeen,
   FOREVER_MS,
+  generationOfAddress,
   isLive,
+  itemsOf,
   type Joint,
   type OperationResult,
   type PutOperation,
@@ -26,7 +29,10 @@ import {
   type WriteOperation,
 } from '@kvd/replication';
 import { hasOmitted, MADE, needsNoValue, PlainRecord, timeOfWrite, WHY_NO_COPY } from '@kvd/replication/internal';
-import { hintTargets, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
+import { blindPut } from '../../database/executor/key-operations.ts';
+import { REQUEST_KEPT_MS } from '../../key-formats/request-keys.ts';
+import { encodeMarker, markerAddressOf, markerIn } from '../requests/request-markers.ts';
+import { type Effect, hintTargets, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
 import { hasHeader } from './collections/visibility.ts';
 import { declined, type CommandRunner, isPlainSet, LATE, type Ran, UNCOMPARED } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
@@ -81,12 +87,36 @@ export class OperationRunner {
     if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
       cache.noteUse(decodeAddress(request.address).key);
     try {
-      return this.#runOperation(request, batch, mode);
+      const marker = markerAddressOf(request);
+      return marker !== undefined && this.#deps.hasRequestKeys()
+        ? this.#runMarked(request, marker, batch, mode)
+        : this.#runOperation(request, batch, mode);
     } catch (error) {
       if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
       throw error;
     }
+  }
+
+  /** Runs an operation with a client's id, and writes its marker, unless it has run before a flush. */
+  #runMarked(request: Planned, address: Buffer, batch: WriteBatch, mode: ReadMode): Ran {
+    const { placement, clock } = this.#deps;
+    const seen = request.seen.flatMap((record) => itemsOf({ address: request.address, record }));
+    const seenAt = (wanted: Uint8Array): readonly Uint8Array[] =>
+      seen.filter((item) => Buffer.compare(item.address, wanted) === 0).map(({ record }) => record);
+    const ofMarker = { ...request, address, seen: seenAt(address), sending: undefined };
+    const held = this.#store.held(address, placement.holds(request.slot), mode, 'whole');
+    const earlier = markerIn(this.#baseOf(ofMarker, held && this.#store.decode(address, retained(held)), batch));
+    const generation = generationOfAddress(request.address);
+    if (earlier !== undefined && earlier.generation !== generation)
+      return { state: undefined, context: VersionVector.EMPTY.encode(), result: earlier };
+    const ran = this.#runOperation({ ...request, seen: seenAt(request.address) }, batch, mode);
+    if (!('result' in ran)) return ran;
+    const put = blindPut(encodeMarker(earlier ?? { ...ran.result, generation: ran.state && generation }));
+    const operation = { ...put, deadline: clock.wallMs() + REQUEST_KEPT_MS };
+    const { state: record } = this.#runOperation({ ...ofMarker, operation }, batch, TRANSIENT) as Effect;
+    const items = ran.state === undefined ? [] : itemsOf({ address: request.address, record: ran.state });
+    return record === undefined ? ran : { ...ran, state: encodeBundle([...items, { address, record }]) };
   }
 
   #runOperation(request: Planned, batch: WriteBatch, mode: ReadMode): Ran {

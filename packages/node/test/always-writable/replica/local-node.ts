@@ -305,6 +305,8 @@ export class LocalNode {
       isUncounted: (slot) => this.counting.isDue(slot),
       isRebuildingCounts: () => this.counting.isRebuilding,
       awaitsLateWrites: () => false,
+      hasRequestKeys: () => true,
+      keepIfLate: () => {},
       countNow: (slot) => this.counting.countNow(slot),
       clock,
       rules: this.rules,

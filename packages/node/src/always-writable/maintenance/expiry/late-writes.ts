@@ -57,7 +57,7 @@ const PAUSE_AFTER_ERROR_MS = 1000;
 const MARKS = localKey(FAMILY.nodeState, Buffer.from('late/'));
 
 export interface LateWritesDependencies extends JobDependencies<'placement' | 'dots'> {
-  readonly keyspaces: Pick<KeyspaceRegistry, 'onPrepare' | 'onGeneration'>;
+  readonly keyspaces: Pick<KeyspaceRegistry, 'table' | 'onPrepare' | 'onGeneration'>;
   readonly merges: () => Pick<ReplicaMerge, 'merge' | 'keepHint'>;
   /**
    * Returns the time before which values are not copied. In a restored directory, such values were copied or deleted
@@ -147,6 +147,20 @@ export class LateWrites {
     return isDelayed;
   }
 
+  /**
+   * Takes the records of a decision that was proposed in an older generation, and committed after this node had learned
+   * of the flush. The walk cannot find them, because they are never stored in that generation.
+   */
+  keepIfLate(items: readonly ReplicaItem[], decidedAt: HybridTime): void {
+    const { keyspaces, generations, engine, old } = this.#deps;
+    const database = databaseOfAddress((items[0] as ReplicaItem).address);
+    const [flush, generation] = [flushTimeOf(keyspaces.table, database), generations.generationOf(database)];
+    if (flush === undefined || layoutOf(generation).kind === 'consistent') return;
+    if (decidedAt <= flush.answeredBy && !this.#marks.has(database)) return;
+    const late = items.toReversed().flatMap((item) => lateItem(item, Math.max(flush.at, old()), generation) ?? []);
+    this.#deliver(late, (error) => error && engine.report(error));
+  }
+
   wake(): void {
     if (this.pending > 0 && !this.#next.isDue && !this.#isBusy) this.#next.soon();
   }
@@ -206,7 +220,10 @@ export class LateWrites {
     const marked = [...this.#marks.keys()];
     const database = marked.find((each) => this.#passes.get(each)?.wanted.size) ?? marked[0];
     if (database === undefined) return;
-    if (this.#hasDelayed) this.#deps.onDelay();
+    if (this.#hasDelayed) {
+      this.#deps.background.noteBacklog('blocking');
+      this.#deps.onDelay();
+    }
     this.#hasDelayed = false;
     const pass = this.#passOf(database);
     const ended = (error?: Error): void => {
@@ -254,8 +271,8 @@ export class LateWrites {
       if (typeof item === 'number') slots.push(item);
       if (typeof item !== 'object') continue;
       bytes += item.record.length;
-      const record = writtenAfter(since, item.record);
-      if (record !== undefined) items.push({ address: addressIn(generation, item.address), record });
+      const late = lateItem(item, since, generation);
+      if (late !== undefined) items.push(late);
     }
     return { items, slots, isLast: false };
   }
@@ -350,6 +367,12 @@ function* slotsInOrder(first: number, wanted: Set<number>): Generator<number> {
     isTaken[slot] = 1;
     yield slot;
   }
+}
+
+/** Returns what was written after `since`, at its address in `generation`. */
+function lateItem(item: ReplicaItem, since: HybridTime, generation: number): ReplicaItem | undefined {
+  const record = writtenAfter(since, item.record);
+  return record && { address: addressIn(generation, item.address), record };
 }
 
 /**

@@ -208,7 +208,7 @@ export class DecisionStore implements decisions.DeciderDisk {
   }
 
   /**
-   * Returns the records to store. Only request keys outlive a flush. Throws if the other records belong to a generation
+   * Returns the records to store. Only request keys and late writes outlive a flush. Throws if the other records belong to a generation
    * that this node has not heard of. They all have the same one.
    */
   #wantedOf({ slot, decision }: Entry, items: readonly ReplicaItem[]): readonly ReplicaItem[] {
@@ -217,9 +217,11 @@ export class DecisionStore implements decisions.DeciderDisk {
     if (first === undefined || !placement.holds(slot) || decision.head.time < stable()) return [];
     const { address } = first;
     if (addressProblem(address, generations) === '') return items;
-    if (generationOfAddress(address) < generations.generationOf(databaseOfAddress(address)))
-      return items.filter((item) => isRequestAddress(item.address));
-    throw new Error('the decision is of an unknown generation');
+    if (generationOfAddress(address) >= generations.generationOf(databaseOfAddress(address)))
+      throw new Error('the decision is of an unknown generation');
+    const data = items.filter((item) => !isRequestAddress(item.address));
+    this.#deps.keepIfLate(data, decision.head.time);
+    return items.filter((item) => isRequestAddress(item.address));
   }
 
   *#applyLong(entry: Entry, items: readonly ReplicaItem[], state: decisions.ChainState, visible: () => void): Job {
