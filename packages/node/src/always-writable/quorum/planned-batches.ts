@@ -311,7 +311,7 @@ export class PlannedBatches {
     const { holders, freshness } = replicas;
     const stream = this.#deps.nextStream(STREAM_WRITE);
     if (!traces.isIdle) traces.coordinates(header, stream, plan === 'write' ? '' : 'asks others first');
-    const preRead = preReadOf(plan, replicas);
+    const preRead = preReadOf(plan, replicas, writes[0]?.received.isDecision === true);
     const batch = { stream, header, consistency, holders, isApart: freshness !== 'current', preRead, writes };
     this.#out.start(batch, now);
   }

@@ -100,6 +100,8 @@ export class PreReadEntry<Item extends BatchedOperation> {
     if (verdict === 'met') return this.#suspects.some(this.#isNeeded) ? 'wait' : 'enough';
     // An owner with another generation or ring may hold what the write must see, and can soon show it.
     if (this.isOutdated && verdict !== 'pending') return 'too-few';
+    const isAlone = this.filling > 0 && this.tally.answered + this.tally.open < 2;
+    if (isAlone && this.request.preRead?.isExact) return 'too-few';
     // Wait for all that can answer, even if they are fewer than R. Each known record saves a sibling.
     if (this.isLenient) return this.tally.open > 0 || this.#suspects.length > 0 ? 'wait' : 'enough';
     return verdict === 'pending' ? 'wait' : 'too-few';

@@ -39,6 +39,8 @@ export interface BatchedWrite extends BatchedOperation {
 export interface PreRead {
   /** R replicas must answer even in sloppy mode: the commands only read, or may have run before. */
   readonly isRequired: boolean;
+  /** The writes are exact decisions. They need a second owner's answer if one is being rebuilt, which may hold the only copy. */
+  readonly isExact?: boolean;
   /** The coordinator's own copy. `unverified` counts for a sloppy R only, and `rebuilding` does not count. */
   readonly ownCopy: 'in-sync' | 'unverified' | 'rebuilding';
   /** Nodes that may hold what the R replicas do not. They are also asked and waited for. */

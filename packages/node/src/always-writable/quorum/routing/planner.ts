@@ -162,7 +162,11 @@ const OWN_COPY: Readonly<Record<Freshness, PreRead['ownCopy']>> = {
   rebuilding: 'rebuilding',
 };
 
-export function preReadOf(plan: WritePlan, { freshness, suspects }: WriteReplicas): PreRead | undefined {
+export function preReadOf(
+  plan: WritePlan,
+  { freshness, suspects }: WriteReplicas,
+  isExact: boolean,
+): PreRead | undefined {
   if (plan === 'write') return undefined;
-  return { isRequired: plan === 'read-quorum-first', ownCopy: OWN_COPY[freshness], suspects };
+  return { isRequired: plan === 'read-quorum-first', isExact, ownCopy: OWN_COPY[freshness], suspects };
 }
