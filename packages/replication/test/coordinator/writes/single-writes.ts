@@ -106,6 +106,8 @@ export interface WriteRequest {
   readonly isMute?: boolean;
   /** With `preRead`: the operation only reads, so R owners must answer even in sloppy mode. */
   readonly isQuorumRead?: boolean;
+  /** With `preRead`: the write is an exact decision. */
+  readonly isExact?: boolean;
   /** What other data centres hold of the record. */
   readonly seen?: readonly Uint8Array[];
   /** With `preRead`: nodes that may hold what the R replicas do not. They are also asked and waited for. */
@@ -246,9 +248,19 @@ export class SingleWrites {
   }
 }
 
-function preReadOf({ preRead, sending, isQuorumRead, isMute, isInDoubt, suspects }: WriteRequest): PreRead | undefined {
+function preReadOf({
+  preRead,
+  sending,
+  isQuorumRead,
+  isExact,
+  isMute,
+  isInDoubt,
+  suspects,
+}: WriteRequest): PreRead | undefined {
   const ownCopy = isMute === true ? 'rebuilding' : isInDoubt === true ? 'unverified' : 'in-sync';
-  return preRead ? { isRequired: sending?.repeated === true || isQuorumRead === true, ownCopy, suspects } : undefined;
+  return preRead
+    ? { isRequired: sending?.repeated === true || isQuorumRead === true, isExact, ownCopy, suspects }
+    : undefined;
 }
 
 function coordinateRequest(

@@ -261,6 +261,18 @@ describe('a write', () => {
     expect(told(true)).not.toContain('coordinate');
   });
 
+  test('that is an exact decision does not go on with one copy while another is being rebuilt', () => {
+    const told = (isExact: boolean): string => {
+      const scene = new WriteScene('');
+      scene.reach.away.add('B');
+      scene.start({ preRead: true, isExact, isMute: true });
+      scene.context('C', undefined);
+      return scene.transcript;
+    };
+    expect(told(false)).toContain('coordinate');
+    expect(told(true)).toContain('finish: failed (filling)');
+  });
+
   test('of which the local replica finds nothing to write is answered at once, and sent to nobody', async () => {
     const scene = new WriteScene('A condition that does not hold');
     scene.start();
