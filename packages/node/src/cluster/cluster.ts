@@ -98,7 +98,6 @@ export class Cluster implements Participant {
       spare: (nowMs) => scheduler.clients.spare(nowMs),
       hasUnread: (member) => transport.hasUnread(member),
       changed: (slowed) => {
-        this.status.changed();
         if (slowed.length > 0) driver.tell((participant, at) => participant.slowed?.(slowed, at));
       },
     });

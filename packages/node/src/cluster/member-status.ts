@@ -15,7 +15,7 @@ export interface MemberStatusDependencies {
 }
 
 export class MemberStatus {
-  /** Rises whenever an answer of `reachable`, `isPassedOver` or `isKnownToRebuild` may have changed. */
+  /** Rises whenever an answer of `reachable` or `isKnownToRebuild` may have changed. */
   version = 0;
   readonly slow: SlowMembers;
   readonly #deps: MemberStatusDependencies;

@@ -54,8 +54,8 @@ interface Report {
 export class SlowMembers {
   /** When a report last differed from its sender's previous one, monotonic ms. */
   changedMs = -Infinity;
-  /** True while a member is passed over in only some portions. */
-  isAnyCeding = false;
+  /** Rises whenever an answer of `portionsOf` has changed. */
+  version = 0;
   readonly counters = { probes: 0, passedOver: 0 };
   readonly #deps: SlowMembersDependencies;
   readonly #health: PeerHealth;
@@ -103,6 +103,13 @@ export class SlowMembers {
   durationsMs(): Record<string, number> {
     const now = this.#deps.clock.monotonicMs();
     return Object.fromEntries([...this.#sinceMs].map(([member, sinceMs]) => [member, Math.round(now - sinceMs)]));
+  }
+
+  /** The names of the members that are passed over in the slot, as one string. */
+  passedOverIn(slot: number): string {
+    let names = '';
+    for (const member of this.#verdicts.keys()) if (portionOf(slot) < this.portionsOf(member)) names += `${member},`;
+    return names;
   }
 
   longWorkMs(now: number): number {
@@ -197,7 +204,6 @@ export class SlowMembers {
       for (const [member, portions] of report.verdicts)
         verdicts.set(member, Math.max(portions, verdicts.get(member) ?? 0));
     this.#verdicts = verdicts;
-    this.isAnyCeding = slowIn(verdicts).length < verdicts.size;
     const hasRecovered = before.get(self) === SLOW && !this.isSlow(self);
     for (const peer of this.#peers) {
       const isDue = (isRepeat || hasRecovered) && verdicts.has(peer);
@@ -205,6 +211,7 @@ export class SlowMembers {
     }
     if (verdicts.size > 0 && !this.#repeat.isDue) this.#repeat.after(REPEAT_MS);
     if (isDeepStrictEqual(verdicts, before)) return;
+    this.version++;
     const slowed = slowIn(verdicts).filter((member) => before.get(member) !== SLOW);
     this.counters.passedOver += slowed.length;
     for (const member of slowed) {

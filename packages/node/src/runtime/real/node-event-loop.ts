@@ -74,8 +74,7 @@ export class NodeEventLoop {
   }
 }
 
-/** Node.js before 23.9 reports only the CPU time of the whole process. */
 function cpuMs(): number {
-  const { user, system } = (process.threadCpuUsage ?? process.cpuUsage)();
+  const { user, system } = process.threadCpuUsage();
   return (user + system) / 1000;
 }

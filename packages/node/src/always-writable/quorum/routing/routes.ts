@@ -10,7 +10,6 @@ import type { CurrentSlots } from '../../../cluster/replicas/current-slots.ts';
 import type { Placement } from '../../../cluster/placement.ts';
 import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
 import type { MemberStatus } from '../../../cluster/member-status.ts';
-import { portionOf } from '../../../peers/slow-members.ts';
 import { type Route, type ReadReplicas, type WriteReplicas, planRoute } from './planner.ts';
 import type { Freshness } from '../../requests/stages.ts';
 
@@ -32,6 +31,7 @@ export class Routes {
   readonly #shared = new Map<string, WriteReplicas | ReadReplicas>();
   #ring: Ring | undefined;
   #statusVersion = 0;
+  /** The sum of the versions of the facts that differ between slots. */
   #slotsVersion = 0;
 
   constructor(deps: RoutesDependencies, status: MemberStatus) {
@@ -43,7 +43,7 @@ export class Routes {
   of(slot: number, n: number): Route {
     const { placement, copies, currentSlots } = this.#deps;
     const isKnown = this.#ring === placement.near && this.#statusVersion === this.#status.version;
-    if (!isKnown || this.#slotsVersion !== currentSlots.version) this.#drop(isKnown);
+    if (!isKnown || this.#slotsVersion !== currentSlots.version + this.#status.slow.version) this.#drop(isKnown);
     if (!copies.areInSync(slot)) return this.#plan(slot, n);
     const table = (this.#tables[n] ??= new Array(SLOT_COUNT));
     return (table[slot] ??= this.#plan(slot, n));
@@ -57,11 +57,11 @@ export class Routes {
     return isInCharge && currentSlots.isCurrent(slot) ? 'current' : 'possibly-stale';
   }
 
-  /** `areMembersAsBefore`: only the freshness of slots has changed. */
+  /** `areMembersAsBefore`: only the freshness of slots, or who is passed over in them, has changed. */
   #drop(areMembersAsBefore: boolean): void {
     this.#ring = this.#deps.placement.near;
     this.#statusVersion = this.#status.version;
-    this.#slotsVersion = this.#deps.currentSlots.version;
+    this.#slotsVersion = this.#deps.currentSlots.version + this.#status.slow.version;
     for (const table of this.#tables) table?.fill(undefined);
     if (areMembersAsBefore) return;
     this.#planned.clear();
@@ -73,8 +73,8 @@ export class Routes {
     const { near: ring } = placement;
     const freshness = this.freshnessOf(slot);
     const suspects = currentSlots.suspects(slot);
-    const portion = this.#status.slow.isAnyCeding ? portionOf(slot) : 0;
-    const name = `${placement.ring.run(slot).from} ${portion} ${n} ${freshness} ${suspects}`;
+    const passedOver = this.#status.slow.passedOverIn(slot);
+    const name = `${placement.ring.run(slot).from} ${passedOver} ${n} ${freshness} ${suspects}`;
     const known = this.#planned.get(name);
     if (known !== undefined) return known;
     const reachable = (node: string): boolean => this.#status.reachable(node);
