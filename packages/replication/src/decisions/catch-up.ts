@@ -40,6 +40,7 @@ interface Question {
   readonly chain: Chain;
   /** The number of the local head when it was asked. */
   readonly number: number;
+  readonly isEnrolling: boolean;
   readonly untilMs: Millis;
   readonly done: Merged;
 }
@@ -105,7 +106,7 @@ export class CatchUp {
   /** Merges the decisions that the node has in the slot. */
   merge(to: NodeId, slot: number, isEnrolling: boolean, now: Millis, done: Merged): void {
     const [id, chain] = [this.#deps.nextId(), this.#deps.chains.of(slot)];
-    this.#questions.set(id, { to, chain, number: chain.number, untilMs: now + ANSWER_MS, done });
+    this.#questions.set(id, { to, chain, number: chain.number, isEnrolling, untilMs: now + ANSWER_MS, done });
     this.#alarm.set(now + ANSWER_MS);
     this.#deps.send(to, { type: 'catch-up', id, slot, after: chain.gap?.after ?? chain.number, isEnrolling });
   }
@@ -115,17 +116,19 @@ export class CatchUp {
     if (question?.to !== from) return;
     this.#now = now;
     this.#questions.delete(id);
-    const { chain, number, done } = question;
+    const { chain, number, isEnrolling, done } = question;
     if (report === undefined || chain.hasIntent) return done(undefined);
     chain.hear(report.head);
     const upTo = Math.max(number, numberOf(report.head));
-    for (const decision of report.decisions ?? []) {
+    // A node may be enrolling because it could not apply one of these decisions, such as an outline without its value.
+    const decisions = isEnrolling ? undefined : report.decisions;
+    for (const decision of decisions ?? []) {
       const entry = { slot: chain.slot, decision, encoded: encodeDecision(decision), partners: undefined };
       this.#deps.recent.add(chain.slot, decision, entry.encoded);
       chain.enqueue((next) => this.#deps.disk.apply(entry, chain, next));
     }
     chain.enqueue((next) => {
-      if (report.decisions !== undefined || chain.gap === undefined) done(upTo);
+      if (decisions !== undefined || chain.gap === undefined) done(upTo);
       else this.#compare(from, chain.slot, report.leaf, (isMerged) => done(isMerged ? upTo : undefined));
       next();
     });
