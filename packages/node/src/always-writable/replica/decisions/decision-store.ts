@@ -208,8 +208,8 @@ export class DecisionStore implements decisions.DeciderDisk {
   }
 
   /**
-   * Returns the records to store. Only request keys and late writes outlive a flush. Throws if the other records belong to a generation
-   * that this node has not heard of. They all have the same one.
+   * Returns the records to store. Only request keys and late writes outlive a flush. Throws if the other
+   * records belong to a generation that this node has not heard of. They all have the same one.
    */
   #wantedOf({ slot, decision }: Entry, items: readonly ReplicaItem[]): readonly ReplicaItem[] {
     const [{ generations, placement, stable }, first] = [this.#deps, items[0]];
